@@ -76,6 +76,7 @@ pub mod support {
     pub use crate::orchestrator::service::{Mode, availability, is_down, meets_constraints};
     pub use crate::orchestrator::slot::{SlotKey, is_live, is_over};
     pub use crate::orchestrator::{Hold, has_local_volume};
+    pub use crate::scheduler::feasibility::Feasibility;
     pub use crate::versions::{newest_config, newest_secret, newest_secret_of};
 }
 

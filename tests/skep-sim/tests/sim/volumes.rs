@@ -1,7 +1,10 @@
 //! Replicated volumes: placement and failover. The fixture checks after each step that no volume has two primaries.
 
 use skep_lease::{DRIVER, ReplicaSet, VolumeRecord as _};
-use skep_objects::swarmkit::{Driver, Mount, mount};
+use skep_manager::support::Feasibility;
+use skep_objects::swarmkit::{
+    Driver, Mount, PortConfig, ServiceSpec, mount, port_config::PublishMode,
+};
 
 use crate::swarm::{Swarm, container_of, service, simulate, with_elections};
 
@@ -12,8 +15,8 @@ fn replica_sets(swarm: &Swarm) -> Vec<ReplicaSet> {
         .collect()
 }
 
-/// Creates a service whose volumes are each stored on two nodes. Returns the primary and the standby.
-fn deploy(swarm: &mut Swarm, volumes: &[&str]) -> (String, String) {
+/// A service whose volumes are each stored on two nodes.
+fn database(volumes: &[&str]) -> ServiceSpec {
     let mut spec = service("db", &[]);
     for name in volumes {
         let mut mount = Mount {
@@ -28,7 +31,12 @@ fn deploy(swarm: &mut Swarm, volumes: &[&str]) -> (String, String) {
         });
         container_of(&mut spec).mounts.push(mount);
     }
-    swarm.create(&spec);
+    spec
+}
+
+/// Returns the primary and the standby.
+fn deploy(swarm: &mut Swarm, volumes: &[&str]) -> (String, String) {
+    swarm.create(&database(volumes));
     await_standby(swarm)
 }
 
@@ -145,5 +153,48 @@ fn a_lost_replica_is_replaced_after_five_minutes() {
         let set = replica_sets(swarm).remove(0);
         assert!(set.standby().is_some() && !set.has(&lost), "{set:?}");
         check_nodes(swarm, &[&primary]);
+    });
+}
+
+#[test]
+fn a_volume_does_not_fail_over_while_its_task_gets_no_other_node() {
+    let with_host_port = |mut spec: ServiceSpec| {
+        spec.endpoint
+            .get_or_insert_default()
+            .ports
+            .push(PortConfig {
+                target_port: 5432,
+                published_port: 5432,
+                publish_mode: PublishMode::Host.into(),
+                ..PortConfig::default()
+            });
+        spec
+    };
+    simulate(None, |swarm| {
+        swarm.create(&with_host_port(database(&["data"])));
+        let (primary, _) = await_standby(swarm);
+        let obstacle = |swarm: &Swarm| {
+            let (view, service) = (swarm.view(), swarm.inspect());
+            Feasibility::of(&view, &service).obstacle(view.nodes().filter(|it| it.id != primary))
+        };
+        assert_eq!(obstacle(swarm), None);
+        for name in ["one", "two"] {
+            let mut other = with_host_port(service("other", &[]));
+            other.annotations.as_mut().unwrap().name = name.to_owned();
+            swarm.create(&other);
+        }
+        swarm.until(|it| it.running().len() == 3);
+        assert!(
+            obstacle(swarm)
+                .unwrap()
+                .contains("port already in use on 2 nodes")
+        );
+
+        swarm.set_reachable(&primary, false, false);
+        swarm.run_for(25);
+        assert_eq!(swarm.running().len(), 2);
+        swarm.set_reachable(&primary, true, true);
+        swarm.until(|it| it.running().len() == 3);
+        assert_eq!(replica_sets(swarm)[0].failover, None);
     });
 }

@@ -2,10 +2,9 @@
 
 use skep_lease::ReplicaSet;
 use skep_lease::group::{self, FailoverRequest};
-use skep_manager::support::{availability, meets_constraints};
+use skep_manager::support::{Feasibility, is_live};
 use skep_manager::volumes::replicated as nodes;
-use skep_objects::swarmkit::node_spec::Availability;
-use skep_objects::swarmkit::{Node, NodeRole, node_status::State};
+use skep_objects::swarmkit::{NodeRole, Service, node_status::State};
 use skep_store::{StoreObject as _, Tx, TxError, View};
 
 use super::{ReplicatedVolumes, read, run};
@@ -45,10 +44,8 @@ impl ReplicatedVolumes {
             return Ok(());
         }
         // The task would wait for the primary, and then start there on the replica's older data.
-        let is_available =
-            |it: &Node| nodes::state(it) != State::Down && availability(it) == Availability::Active;
         let name = tx.volume(id).map_or("", |it| it.name());
-        if is_down && !can_run_elsewhere(tx, name, &primary, is_available) {
+        if is_down && !does_task_follow(tx, name, &primary) {
             return Ok(());
         }
         let mut heard = self.heard.lock();
@@ -63,35 +60,42 @@ impl ReplicatedVolumes {
     }
 }
 
-/// Whether the constraints of a volume's service allow one of these nodes besides the primary. True without a service.
-fn can_run_elsewhere(
-    view: &View,
-    name: &str,
-    primary: &str,
-    is_candidate: impl Fn(&Node) -> bool,
-) -> bool {
-    let service = nodes::service_with(view, name, None);
-    let task = service.and_then(|it| it.spec.as_ref()?.task.as_deref());
-    let mut others = view
-        .nodes()
-        .filter(|it| it.id != primary && nodes::blocker(it).is_none());
-    task.is_none_or(|task| others.any(|it| is_candidate(it) && meets_constraints(it, task)))
+/// Whether the scheduler has given the volume's task another node than the primary. For a service without a task:
+/// whether it would. True without a service.
+fn does_task_follow(view: &View, name: &str, primary: &str) -> bool {
+    let Some(service) = nodes::service_with(view, name, None) else {
+        return true;
+    };
+    let tasks = view.tasks_by_service(&service.id);
+    let mut tasks = tasks
+        .filter(|it| is_live(it) && !it.has_stopped())
+        .peekable();
+    if tasks.peek().is_none() {
+        return placement_obstacle(view, service, primary).is_none();
+    }
+    let mut assigned = tasks.filter_map(|it| view.node(&it.node_id));
+    assigned.any(|it| it.id != primary && nodes::state(it) != State::Down)
+}
+
+fn placement_obstacle(view: &View, service: &Service, primary: &str) -> Option<String> {
+    Feasibility::of(view, service).obstacle(view.nodes().filter(|it| it.id != primary))
 }
 
 /// Why a volume would not fail over although it has a replica, if so.
 pub(super) fn obstacle(view: &View, name: &str, replica_set: &ReplicaSet) -> Option<String> {
     let primary = view.node(replica_set.primary()?)?;
-    if !can_run_elsewhere(view, name, &primary.id, |_| true) {
-        let host = nodes::host(primary);
-        return Some(format!(
-            "the constraints of its service allow no other node than {host}"
-        ));
-    }
     let mut siblings = replica_set.siblings.iter().filter_map(|id| view.volume(id));
     if let Some(other) = siblings.find(|it| read(it).is_some_and(|(_, copies)| copies == 1)) {
         let other = other.name();
         return Some(format!(
             "its task also has {other}, which has no replica: copies=1"
+        ));
+    }
+    let service = nodes::service_with(view, name, None);
+    if let Some(why) = service.and_then(|it| placement_obstacle(view, it, &primary.id)) {
+        let host = nodes::host(primary);
+        return Some(format!(
+            "the requirements of its task allow no other node than {host}: {why}"
         ));
     }
     let managers = view.nodes().filter(|it| it.role() == NodeRole::Manager);

@@ -8,7 +8,7 @@ use skep_lease::VolumeRecord as _;
 use skep_lease::messages::Report;
 use skep_lease::plan::{NodeFacts, Situation, Surroundings};
 use skep_lease::{ReplicaSet, group, replica_set};
-use skep_manager::support::{affects_tasks, availability, meets_constraints};
+use skep_manager::support::{Feasibility, affects_tasks, availability, meets_constraints};
 use skep_manager::volumes::restored::RestoredNodes;
 use skep_manager::volumes::{VolumeUsers, replicated as nodes};
 use skep_objects::swarmkit::node_spec::Availability;
@@ -271,14 +271,11 @@ impl Surroundings for Around<'_> {
             }
         }
         // After a conversion the task is scheduled only when the volume is ready.
-        let of_service = || {
-            nodes::service_with(self.view, self.name, None)?
-                .spec
-                .as_ref()
-        };
+        let service = nodes::service_with(self.view, self.name, None);
+        let feasibility = service.map(|it| Feasibility::of(self.view, it));
         let spec = match self.task {
             Some(task) => task.spec.as_deref(),
-            None => of_service().and_then(|it| it.task.as_deref()),
+            None => service.and_then(|it| it.spec.as_ref()?.task.as_deref()),
         };
         let candidates = self.view.nodes().filter(|node| {
             nodes::state(node) == State::Ready
@@ -289,7 +286,8 @@ impl Surroundings for Around<'_> {
         let best = candidates.min_by_key(|node| {
             let is_unfit = spec.is_some_and(|spec| !meets_constraints(node, spec));
             let count = counts.get(&node.id).copied().unwrap_or(0);
-            (is_unfit, !siblings.contains(&node.id), count)
+            let is_refused = feasibility.as_ref().is_some_and(|it| !it.accepts(node));
+            (is_unfit, !siblings.contains(&node.id), is_refused, count)
         });
         best.map(|node| node.id.clone())
     }

@@ -6,6 +6,7 @@
 mod blocked_groups;
 pub mod constraint;
 mod eligible_nodes;
+pub mod feasibility;
 pub mod filter;
 pub mod generic;
 mod groups;
