@@ -198,3 +198,26 @@ fn a_volume_does_not_fail_over_while_its_task_gets_no_other_node() {
         assert_eq!(replica_sets(swarm)[0].failover, None);
     });
 }
+
+#[test]
+fn a_task_leaves_a_primary_that_keeps_rejecting_it() {
+    simulate(None, |swarm| {
+        let (primary, standby) = deploy(swarm, &["data"]);
+        swarm.reject_tasks_on(&standby);
+        swarm.drain(&primary);
+        swarm.until(|it| it.containers().len() == 2);
+        assert_eq!(replica_sets(swarm)[0].failover, None);
+    });
+}
+
+#[test]
+fn a_command_that_keeps_failing_does_not_move_its_volume() {
+    simulate(None, |swarm| {
+        let mut spec = database(&["data"]);
+        container_of(&mut spec).args = vec!["1".into(), "1".into()];
+        swarm.create(&spec);
+        swarm.until(|it| it.containers().len() == 8);
+        let all = swarm.containers();
+        assert!(all.iter().all(|it| it.node == all[0].node));
+    });
+}

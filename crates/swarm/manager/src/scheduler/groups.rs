@@ -111,9 +111,10 @@ impl Scheduler {
             waiting.truncate(1);
         }
         let now = pass.now;
+        let preferred = self.preferred_choices(volumes.as_deref(), &first, pass);
         let mut place =
             |volumes| self.place_group(&first, &waiting, service.as_deref(), volumes, now);
-        let preferred = volumes.iter().flat_map(|volumes| volumes.preferred());
+        let preferred = preferred.into_iter();
         let mut tries = preferred.map(|volumes| place(Some(Arc::new(volumes))));
         let best = tries.find(|(_, refused)| refused.is_none());
         drop(tries);

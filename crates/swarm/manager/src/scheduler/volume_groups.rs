@@ -4,11 +4,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use skep_objects::swarmkit::Task;
+use skep_objects::swarmkit::{Task, TaskState};
 use skep_store::View;
 
 use super::volumes::{VolumeChoices, cluster_mounts};
-use super::{GroupKey, Scheduler};
+use super::{GroupKey, Scheduler, group_key};
+use crate::pass::Pass;
 use crate::volumes::VolumeUsers;
 
 /// Tasks that have cluster volumes, or wait for them.
@@ -60,6 +61,28 @@ impl Scheduler {
         Some(Arc::new(VolumeChoices::of(view, &mounts, users)))
     }
 
+    /// The choices to try first for a task with replicated volumes.
+    pub(super) fn preferred_choices(
+        &mut self,
+        volumes: Option<&VolumeChoices>,
+        task: &Task,
+        pass: &Pass<'_>,
+    ) -> Vec<VolumeChoices> {
+        let Some(volumes) = volumes.filter(|it| it.has_replicated()) else {
+            return Vec::new();
+        };
+        // A command that keeps exiting would do so on any node, and is no reason to copy its volumes.
+        if has_command_failed(pass.tx, &task.service_id) {
+            return volumes.preferred(&BTreeSet::new());
+        }
+        let service = self.cluster.service_index(&task.service_id);
+        let faulty = self
+            .cluster
+            .faulty_nodes(service, group_key(task).1, pass.now.monotonic);
+        let faulty = faulty.into_keys().filter_map(|it| self.cluster.node(it));
+        volumes.preferred(&faulty.map(|it| it.node.id.clone()).collect())
+    }
+
     /// Whether more tasks of a group with volumes can be placed at once.
     pub(super) fn has_more_with_volumes(&self, key: &GroupKey) -> bool {
         self.volume_groups.groups.contains(key)
@@ -96,4 +119,18 @@ impl Scheduler {
         self.blocked_preassigned
             .retain(|_, tasks| !tasks.is_empty());
     }
+}
+
+/// Whether the service's last task failed after its node had started it.
+fn has_command_failed(view: &View, service: &str) -> bool {
+    let ended = view.tasks_by_service(service).filter(|it| it.has_stopped());
+    let last = ended.max_by_key(|it| {
+        it.meta
+            .as_ref()
+            .and_then(|it| it.created_at)
+            .map(|it| (it.seconds, it.nanos))
+    });
+    last.and_then(|it| it.status.as_ref()).is_some_and(|it| {
+        it.state() == TaskState::Failed && !it.err.starts_with("starting container failed")
+    })
 }

@@ -31,6 +31,8 @@ pub struct VolumeChoices {
     replicated: Vec<ReplicatedChoice>,
     /// The candidate nodes; `None` means all nodes.
     only: Option<BTreeSet<String>>,
+    /// Nodes that are no candidates.
+    except: BTreeSet<String>,
 }
 
 /// A topology segment of the swarm, such as `zone=a`.
@@ -133,18 +135,31 @@ impl VolumeChoices {
         }
     }
 
-    /// These choices restricted to each set of preferred nodes, the best set first.
-    pub fn preferred(&self) -> impl Iterator<Item = Self> {
-        let sets = replicated::preferred(&self.replicated).into_iter();
-        sets.map(|only| Self {
-            only: Some(only),
+    /// These choices restricted to each set of preferred nodes, the best set first. The `avoided` nodes come after all
+    /// others.
+    pub fn preferred(&self, avoided: &BTreeSet<String>) -> Vec<Self> {
+        let sets = replicated::preferred(&self.replicated)
+            .into_iter()
+            .map(Some);
+        let others = sets.clone().chain([None]).filter(|_| !avoided.is_empty());
+        let others = others.map(|only| (only, avoided.clone()));
+        let all = others.chain(sets.map(|only| (only, BTreeSet::new())));
+        all.map(|(only, except)| Self {
+            only,
+            except,
             ..self.clone()
         })
+        .collect()
+    }
+
+    pub fn has_replicated(&self) -> bool {
+        !self.replicated.is_empty()
     }
 
     /// A volume for each mount on this node. None if a mount gets none there.
     pub fn on(&self, node: &Node) -> Option<Vec<VolumeAttachment>> {
-        let is_left_out = self.only.as_ref().is_some_and(|it| !it.contains(&node.id));
+        let is_left_out = self.only.as_ref().is_some_and(|it| !it.contains(&node.id))
+            || self.except.contains(&node.id);
         if self.problem.is_some() || is_left_out || !self.replicated.iter().all(|it| it.fits(node))
         {
             return None;

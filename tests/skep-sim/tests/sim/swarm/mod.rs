@@ -144,6 +144,11 @@ impl Swarm<'_> {
         (worker.reaches_managers, worker.reaches_workers) = (by_managers, by_workers);
     }
 
+    pub fn reject_tasks_on(&mut self, node: &str) {
+        let worker = self.workers.iter_mut().find(|it| it.id == node).unwrap();
+        worker.rejects_tasks = true;
+    }
+
     pub fn view(&self) -> View {
         self.managers.store().view()
     }

@@ -46,6 +46,7 @@ pub struct Worker {
     pub id: &'static str,
     pub reaches_managers: bool,
     pub reaches_workers: bool,
+    pub rejects_tasks: bool,
     pub containers: Vec<Container>,
     pub replicas: Replicas,
     tasks: BTreeMap<String, Task>,
@@ -92,6 +93,7 @@ impl Worker {
             id,
             reaches_managers: true,
             reaches_workers: true,
+            rejects_tasks: false,
             containers: Vec::new(),
             replicas: Replicas::new(id),
             tasks: BTreeMap::new(),
@@ -189,6 +191,7 @@ impl Worker {
             let state = match self.containers.iter().find(|it| it.task == *id) {
                 Some(container) if container.ended.is_some() => container.exit.1,
                 Some(_) => TaskState::Running,
+                None if self.rejects_tasks => TaskState::Rejected,
                 None if task.wanted_state() > TaskState::Complete => TaskState::Shutdown,
                 None if task.wanted_state() < TaskState::Running => TaskState::Ready,
                 None if !self.replicas.can_run(task, now) => continue,
