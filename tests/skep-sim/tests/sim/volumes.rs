@@ -221,3 +221,19 @@ fn a_command_that_keeps_failing_does_not_move_its_volume() {
         assert!(all.iter().all(|it| it.node == all[0].node));
     });
 }
+
+#[test]
+fn a_hook_that_cannot_have_the_volume_is_refused() {
+    simulate(None, |swarm| {
+        let (primary, _) = deploy(swarm, &["data"]);
+        let mut spec = database(&["data"]);
+        spec.annotations = service("db", &[(skep_objects::PRE_DEPLOY_LABEL, "1 0")]).annotations;
+        let refused = swarm.try_update(&swarm.inspect(), &spec).unwrap_err();
+        assert!(
+            refused.message().contains("cannot mount the volume data"),
+            "{refused}"
+        );
+        swarm.run_for(5);
+        check_nodes(swarm, &[&primary]);
+    });
+}

@@ -7,9 +7,10 @@ use skep_objects::extras::Extra;
 use skep_objects::labels::STACK;
 use skep_objects::swarmkit::restart_policy::RestartCondition;
 use skep_objects::swarmkit::service_spec::Mode;
+use skep_objects::swarmkit::volume_access_mode::Sharing;
 use skep_objects::swarmkit::{
     Annotations, HealthConfig, Mount, ReplicatedJob, RestartPolicy, Service, ServiceSpec, TaskSpec,
-    mount,
+    Volume, mount,
 };
 use skep_objects::{ONE_OFF_ATTACHED_LABEL, ONE_OFF_LABEL, OPERATIONS_LABEL, ids};
 use skep_store::{Tx, TxError, View};
@@ -128,7 +129,16 @@ fn is_container_option(label: &str) -> bool {
 
 /// Whether the volume may be for one task at a time.
 fn is_exclusive(view: &View, mount: &Mount) -> bool {
-    mount.r#type() == mount::Type::Cluster
+    let is_shared = || {
+        let volume = view.by_name::<Volume>(&mount.source).next();
+        let access = volume.and_then(|it| it.spec.as_ref()?.access_mode.as_ref());
+        access.is_some_and(|it| match it.sharing() {
+            Sharing::All | Sharing::ReadOnly => true,
+            Sharing::OneWriter => mount.readonly,
+            Sharing::None => false,
+        })
+    };
+    mount.r#type() == mount::Type::Cluster && !is_shared()
         || named(view, &mount.source).is_some()
         || driver_of(mount).is_some_and(asks_for_replication)
 }

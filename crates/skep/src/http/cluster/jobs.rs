@@ -84,7 +84,7 @@ pub async fn run(mut call: Call, id: &str) -> Result<Response> {
     )?
     .service
     .unwrap_or_default();
-    let line = json!({"ID": job.id, "Name": job.name(), "Warnings": volume_warnings(&left_out, "a one-off task")});
+    let line = json!({"ID": job.id, "Name": job.name(), "Warnings": volume_warnings(&left_out)});
     Ok(attached_jobs::response(&call, job.id, grace, line))
 }
 
@@ -147,13 +147,18 @@ pub fn check_service(call: &Call, spec: &ServiceSpec) -> Result<Vec<String>> {
         return Ok(Vec::new());
     }
     let (_, left_out) = one_off::spec(&call.api.swarm.view()?, "", spec, Purpose::Hook, None);
-    Ok(volume_warnings(&left_out, "the pre-deploy hook"))
-}
-
-fn volume_warnings(volumes: &[String], place: &str) -> Vec<String> {
     let warning = |name| {
         format!(
-            "volume {name} is not mounted in {place}, because it is a replicated or cluster volume"
+            "the pre-deploy hook cannot mount the volume {name}, so updates that run it are refused"
+        )
+    };
+    Ok(left_out.iter().map(warning).collect())
+}
+
+fn volume_warnings(volumes: &[String]) -> Vec<String> {
+    let warning = |name| {
+        format!(
+            "volume {name} is not mounted in a one-off task, because it is a replicated or cluster volume"
         )
     };
     volumes.iter().map(warning).collect()

@@ -23,6 +23,14 @@ pub(super) fn start(tx: &mut Tx, id: &str, state: &mut HookState) -> Result<()> 
     let Some(PendingSpec(pending)) = &state.pending else {
         return Ok(());
     };
+    let (mut spec, left_out) = one_off::spec(tx, id, pending, Purpose::Hook, None);
+    // A migration would succeed on an empty directory.
+    if let Some(volume) = left_out.first() {
+        return Err(ControlError::Invalid(format!(
+            "a pre-deploy hook cannot mount the volume {volume}, which is for one task at a time: run the command \
+             when the container starts, or as the hook of a service without that volume"
+        )));
+    }
     if let Some(job) = &state.job {
         let Some(task) = tx.tasks_by_service(&job.id).next().filter(|_| job.is_lost) else {
             return Ok(());
@@ -33,7 +41,6 @@ pub(super) fn start(tx: &mut Tx, id: &str, state: &mut HookState) -> Result<()> 
              docker node update --availability drain {node}"
         )));
     }
-    let (mut spec, _) = one_off::spec(tx, id, pending, Purpose::Hook, None);
     let container = spec.task.as_mut().and_then(|it| it.container_spec_mut());
     let (Some(container), Some(hook)) = (container, Hook::read(labels_of(Some(pending)))?) else {
         return Err(ControlError::Invalid(
