@@ -20,6 +20,9 @@ pub enum EngineError {
     /// The request was rejected; the text is shown to the user.
     #[error("{text}")]
     Refused { kind: ErrorKind, text: String },
+    /// A replicated volume cannot be mounted now. The operation can be repeated.
+    #[error("error while mounting volume '{name}': {reason}")]
+    VolumeUnavailable { name: String, reason: String },
     /// skep does not do this.
     #[error("{0} is not supported")]
     NotSupported(String),
@@ -71,6 +74,7 @@ impl EngineError {
         match self {
             Self::NoSuch { .. } => ErrorKind::NotFound,
             Self::Refused { kind, .. } | Self::Network { kind, .. } => *kind,
+            Self::VolumeUnavailable { .. } => ErrorKind::Conflict,
             Self::NotSupported(_) => ErrorKind::NotImplemented,
             // Docker answers 400 to what the OCI runtime refuses, so that the CLI exits 125 to 127.
             Self::Start(_) => ErrorKind::InvalidArgument,

@@ -11,7 +11,6 @@ use parking_lot::Mutex;
 use serde_json::Value;
 use skep_lease::DRIVER;
 use skep_lease::messages::VolumeAssignment;
-use skep_objects::ErrorKind;
 pub use skep_objects::SET_ASIDE_LABEL;
 use skep_runtime::image_disk;
 use tokio::sync::watch;
@@ -158,9 +157,9 @@ impl Volumes {
     pub(super) fn pass_gate(&self, name: &str, id: &str) -> Result<()> {
         let gate = self.0.replication.gates.borrow().get(id).cloned();
         let gate = gate.unwrap_or_else(|| Err("it is not on this node".to_owned()));
-        gate.map_err(|why| {
-            let text = format!("error while mounting volume '{name}': {why}");
-            EngineError::refused(ErrorKind::Conflict, text)
+        gate.map_err(|reason| EngineError::VolumeUnavailable {
+            name: name.to_owned(),
+            reason,
         })
     }
 

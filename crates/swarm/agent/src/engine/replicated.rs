@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use skep_engine::EngineError;
 use skep_engine::volume::Gate;
 use skep_objects::swarmkit::mount::Type;
 use skep_objects::swarmkit::{Task, VolumeAttachment};
@@ -19,6 +20,16 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 pub(super) fn is_replicated(task: &Task, volume: &VolumeAttachment) -> bool {
     let mut mounts = skep_lease::replica_set::mounts(task.spec.as_deref()).iter();
     mounts.any(|mount| mount.target == volume.target && mount.r#type() == Type::Volume)
+}
+
+/// A volume can become unavailable after [`Host::await_replicated`], for example to grow. The task then waits again.
+pub(super) fn volume_wait(error: &EngineError) -> Option<TaskError> {
+    let EngineError::VolumeUnavailable { name, reason } = error else {
+        return None;
+    };
+    Some(TaskError::Waiting(format!(
+        "waiting for volume {name}: {reason}"
+    )))
 }
 
 impl Host {

@@ -56,6 +56,13 @@ impl Lifecycle {
                 self.metrics.containers.start.since(begun);
                 Ok(())
             }
+            // The agent repeats the first start of a task, which a recorded exit would forbid.
+            Err(StartFailure {
+                error: error @ EngineError::VolumeUnavailable { .. },
+                ..
+            }) if container.with(|record, state| record.task.is_some() && state.exits == 0) => {
+                Err(error)
+            }
             Err(StartFailure { error, exit_code }) => {
                 let text = error.to_string();
                 // The state in memory is correct even if it cannot be written. The first error is

@@ -26,6 +26,7 @@ use self::ports::published;
 use super::Host;
 use super::container::{container, container_spec, is_started_by_client};
 use super::files::files;
+use super::replicated::volume_wait;
 use super::sockets;
 use crate::dependencies::Dependencies;
 use crate::executor::{Controller, LogStream, RuntimeStatus, TaskError, Usage};
@@ -135,7 +136,7 @@ impl EngineController {
             Ok(_) => Ok(()),
             // The name belongs to this task, so an earlier attempt created the container.
             Err(e) if e.kind() == ErrorKind::Conflict && self.watch().is_ok() => Ok(()),
-            Err(e) => Err(fatal(e)),
+            Err(e) => Err(volume_wait(&e).unwrap_or_else(|| fatal(e))),
         }
     }
 }
@@ -250,7 +251,8 @@ impl Controller for EngineController {
             let started = run_to_end(async move { engine.start(&name).await });
             match log_phase("start", started).await {
                 Err(e) if e.kind() != ErrorKind::NotModified => {
-                    return Err(TaskError::Fatal(format!("starting container failed: {e}")));
+                    let failed = TaskError::Fatal(format!("starting container failed: {e}"));
+                    return Err(volume_wait(&e).unwrap_or(failed));
                 }
                 _ => {}
             }
