@@ -136,3 +136,41 @@ fn a_full_disk_is_remembered_and_a_primary_recovers_from_one() {
             .ok_or_else(|| format!("{touched:?} {status}\n{}", docker(client, tasks).stdout))
     });
 }
+
+#[test]
+fn a_growth_survives_a_rollback_and_fails_a_replica_without_space() {
+    let cluster = Cluster::standard().start(SKEP).unwrap();
+    let client = &cluster.hosts[0];
+    client
+        .docker_with_input(&["import", "-", "box"], &images::busybox().unwrap())
+        .ok();
+    small_disk(&cluster.hosts[3]);
+    for manager in ["host1", "host2", "host3"] {
+        docker(
+            client,
+            &format!("node update --availability pause {manager}"),
+        )
+        .ok();
+    }
+    let mount = "source=notes,target=/n,volume-driver=skep,volume-opt=copies=2,volume-opt=size";
+    let create =
+        "service create -q --name one --stop-signal KILL --constraint node.hostname==host5";
+    docker(
+        client,
+        &format!("{create} --mount {mount}=32m box sleep 1000"),
+    )
+    .ok();
+    await_text(client, "volume inspect notes", "can take over");
+
+    docker(
+        client,
+        &format!("service update -q --mount-add {mount}=600m one"),
+    )
+    .ok();
+    await_text(client, "volume inspect notes", "no space for the replica");
+    docker(client, "service rollback -d one").ok();
+    assert_eq!(
+        docker(client, "volume inspect -f {{.Options.size}} notes").ok(),
+        "600m"
+    );
+}

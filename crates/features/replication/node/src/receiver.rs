@@ -141,7 +141,12 @@ fn receive(
     let needed = match (is_whole, volume.options().size) {
         (true, size) => size.map_or(bytes, |_| parcel.size),
         // Changes are stored beside the image before they are written into it.
-        (false, Some(_)) => bytes,
+        (false, Some(_)) => {
+            let growth = parcel
+                .size
+                .saturating_sub(replica.image().metadata()?.len());
+            bytes.saturating_add(growth)
+        }
         (false, None) => bytes.saturating_mul(2),
     };
     if !volume.has_space(needed) {

@@ -77,6 +77,35 @@ pub(super) fn follow_mount(
     Ok(tx.edit_volume(&volume.id, |it| state.write(it)).map(drop)?)
 }
 
+/// For a rollback: gives mounts the size of their volumes, where those have grown since.
+pub fn keep_grown_sizes(view: &View, spec: &mut ServiceSpec) {
+    let container = spec.task.as_mut().and_then(|it| it.container_spec_mut());
+    for mount in container.into_iter().flat_map(|it| &mut it.mounts) {
+        if let Some(size) = grown_size(view, mount)
+            && let Some(driver) = mount
+                .volume_options
+                .as_mut()
+                .and_then(|it| it.driver_config.as_mut())
+        {
+            driver.options.insert("size".to_owned(), size);
+        }
+    }
+}
+
+fn grown_size(view: &View, mount: &Mount) -> Option<String> {
+    let driver = driver_of(mount).filter(|it| it.name == DRIVER)?;
+    let wanted = VolumeOptions::parse(&driver.options).ok()?.size?;
+    let volume = nodes::named(view, &mount.source)?;
+    let stored = volume.spec.as_ref()?.driver.as_ref()?.options.get("size")?;
+    (wanted < reached_size(volume, &state_of(volume).ok()?)?).then(|| stored.clone())
+}
+
+/// A size that the image has not reached can be taken back.
+fn reached_size(volume: &Volume, state: &ReplicaSet) -> Option<u64> {
+    let size = options_of(volume)?.size?;
+    Some(size.min(state.image_bytes.unwrap_or(size)))
+}
+
 /// Nodes without the task's container know only the volume's own labels, and backups depend on them.
 fn follow_labels(tx: &mut Tx, id: &str, old: Option<&Mount>, new: &Mount) -> Answer<()> {
     let labels = |mount: &Mount| mount.volume_options.clone().unwrap_or_default().labels;
@@ -147,11 +176,7 @@ pub(super) fn options(
     if !driver.options.contains_key("copies") {
         return Err(other("give copies too, or the driver local to convert it"));
     }
-    // A size that the image has not reached can be taken back.
-    let present = old.as_ref().and_then(|it| it.size);
-    let sizes = present
-        .map(|it| it.min(state.image_bytes.unwrap_or(it)))
-        .zip(new.size);
+    let sizes = reached_size(volume, &state).zip(new.size);
     let grows = is_resized && sizes.is_some_and(|(present, new)| new > present);
     if is_resized && sizes.is_none_or(|(present, new)| new < present) && restarts.is_none() {
         return Err(other(

@@ -17,6 +17,7 @@ use skep_objects::swarmkit::{
 };
 use skep_store::{StoreObject as _, Tx, View};
 
+pub use self::change::keep_grown_sizes;
 use super::{error::ControlError, validate::validate_object_name};
 use crate::volumes::replicated::{self as nodes, named, service_with};
 

@@ -29,6 +29,7 @@ pub fn update(tx: &mut Tx, request: UpdateServiceRequest) -> Answer<UpdateServic
     let mut service = Service::clone(&stored);
     if rollback {
         roll_back(&mut service, tx.now())?;
+        replicated_volume::keep_grown_sizes(tx, service.spec.get_or_insert_default());
     } else if let Some(image) = unresolved_image(&spec) {
         show_as_paused(&mut service, image, tx.now());
     } else {
