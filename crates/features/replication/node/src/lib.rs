@@ -95,13 +95,15 @@ impl NodeService for ReplicationNode {
 
     /// Mounts stay, and the next agent finds them.
     async fn stop(&self) {
-        self.wind_down(STOP_TIMEOUT).await;
+        self.wind_down(STOP_TIMEOUT, |_| true).await;
         self.end_threads().await;
     }
 
     /// Sends the last changes, and turns the replicas here into local volumes.
     async fn leave(self: Arc<Self>) {
-        self.wind_down(LEAVE_TIMEOUT).await;
+        // The session has ended, so a standby cannot resign. Its primary has it cleared when the grants stop.
+        let is_primary = |it: &Volume| it.state.lock().lease_state.is_primary();
+        self.wind_down(LEAVE_TIMEOUT, is_primary).await;
         let (volumes, service) = (self.volumes(), Arc::clone(&self));
         let _ = tokio::task::spawn_blocking(move || service.apply(Assignments::default())).await;
         let retired = volumes.iter().map(|volume| volume.stop.cancelled());
@@ -204,9 +206,10 @@ impl ReplicationNode {
     }
 
     /// Leaves each volume so that this daemon's shutdown neither stops a writer nor loses a change.
-    async fn wind_down(&self, limit: Duration) {
-        let volumes = self.volumes();
+    async fn wind_down(&self, limit: Duration, is_awaited: fn(&Volume) -> bool) {
+        let mut volumes = self.volumes();
         volumes.iter().for_each(|volume| volume.begin_end());
+        volumes.retain(|volume| is_awaited(volume));
         let ready = volumes.iter().map(|volume| volume.ready_to_end.cancelled());
         if timeout(limit, futures::future::join_all(ready))
             .await
