@@ -10,6 +10,7 @@ use skep_lease::replica_set::{
     asks_for_replication, driver_of, is_replicated, mounts, replicating_drivers,
 };
 use skep_lease::{DRIVER, VolumeOptions};
+use skep_manager::volumes::replicated::{host, state};
 use skep_objects::ErrorKind;
 use skep_objects::swarmkit::{self as proto, node_status::State};
 use skep_rpc::Backoff;
@@ -23,6 +24,8 @@ use crate::http::tunnel;
 /// How long a node may take to answer. After an election it first has to find the new leader.
 pub(super) const NODE_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) const CONCURRENT_NODES: usize = 32;
+/// The value of the option `from` for a volume that begins empty.
+const NO_SOURCE: &str = "none";
 
 pub(super) fn name_of(volume: &proto::Volume) -> &str {
     let annotations = volume.spec.as_ref().and_then(|it| it.annotations.as_ref());
@@ -99,7 +102,7 @@ pub(super) fn is_plain(name: &str) -> bool {
 }
 
 /// For a new replicated volume: adds the nodes that have a volume of its name to the options. Every skep node has to
-/// answer.
+/// answer, except those that are down if the option `from` rules them out.
 pub(super) async fn find_sources(
     call: &Call,
     name: &str,
@@ -119,11 +122,14 @@ pub(super) async fn find_sources(
         return Ok(());
     }
     let mut nodes = ask!(manager, list_nodes, proto::ListNodesRequest::default())?.nodes;
-    nodes.retain(|node| !skep_manager::is_dockerd(node));
+    let from = driver.options.get(FROM_OPTION).map(String::as_str);
+    let is_ruled_out = |node: &proto::Node| {
+        state(node) == State::Down && from.is_some_and(|it| it != node.id && it != host(node))
+    };
+    nodes.retain(|node| !skep_manager::is_dockerd(node) && !is_ruled_out(node));
     let answers = futures::stream::iter(nodes).map(|node| source_on(call, node, name));
     let answers = answers.buffer_unordered(CONCURRENT_NODES);
     let sources: Vec<Option<Source>> = answers.try_collect().await?;
-    let from = driver.options.get(FROM_OPTION).map(String::as_str);
     let sources = choose(sources.into_iter().flatten().collect(), from).map_err(invalid)?;
     if let Some(chosen) = sources.first() {
         let nodes: Vec<&str> = sources.iter().map(|it| it.node.as_str()).collect();
@@ -148,7 +154,15 @@ fn choose(mut sources: Vec<Source>, from: Option<&str>) -> Result<Vec<Source>, S
     let is_chosen = |it: &Source| from.is_none_or(|from| from == it.host || from == it.node);
     sources.sort_by_key(|it| (!is_chosen(it), it.host.clone()));
     match (sources.iter().filter(|it| is_chosen(it)).count(), from) {
-        (0, None) => return Ok(Vec::new()),
+        (0, None | Some(NO_SOURCE)) => {
+            return match sources.first() {
+                Some(it) => Err(format!(
+                    "{} has a volume of this name: convert or remove it",
+                    it.host
+                )),
+                None => Ok(Vec::new()),
+            };
+        }
         (0, Some(from)) => return Err(format!("{from} has no volume of this name to convert")),
         (1, _) => {}
         _ => {
@@ -191,7 +205,8 @@ async fn source_on(call: &Call, node: proto::Node, name: &str) -> Result<Option<
     }
     Err(ApiError::unavailable(format!(
         "volume {name}: cannot check whether node {host} has a volume of this name: {cause}. Bring the node back, \
-         or remove it with `docker node rm {host}`"
+         or remove it with `docker node rm {host}`. If it is down and has none, add the driver option from=none, \
+         or from=NODE for a conversion"
     )))
 }
 
