@@ -10,6 +10,7 @@ mod group;
 mod kernel;
 mod nodes;
 mod postgres;
+mod risks;
 mod swarm_restore;
 
 use skep_testkit::{Host, Output, eventually};

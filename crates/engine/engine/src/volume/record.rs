@@ -35,6 +35,9 @@ pub(crate) struct VolumeRecord {
     /// The id of the conversion that has produced the content.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub conversion: String,
+    /// It was set aside after a failover, and may have writes that the replicated volume lacks.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_lost_writes: bool,
 }
 
 impl VolumeRecord {

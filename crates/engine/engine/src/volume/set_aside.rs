@@ -6,9 +6,19 @@ use std::time::SystemTime;
 use skep_objects::SET_ASIDE_LABEL;
 
 use super::replicated::new_record;
-use super::{ReplicatedVolume, VolumeRecord};
+use super::{ReplicatedVolume, VolumeRecord, Volumes};
 use crate::error::{EngineError, Result};
 use crate::timestamp;
+
+impl Volumes {
+    /// The volumes that were set aside after a failover.
+    #[must_use]
+    pub fn with_lost_writes(&self) -> Vec<String> {
+        let known = self.known();
+        let found = known.iter().filter(|(_, it)| it.record.has_lost_writes);
+        found.map(|(name, _)| name.clone()).collect()
+    }
+}
 
 impl ReplicatedVolume {
     /// The record of a new volume for an image, under an unused name.
@@ -43,8 +53,11 @@ impl ReplicatedVolume {
     ///
     /// # Errors
     /// The disk fails.
-    pub fn set_aside(&self, size: Option<u64>) -> Result<String> {
-        let record = self.aside_record(size.map(|size| size.to_string()));
+    pub fn set_aside(&self, size: Option<u64>, has_lost_writes: bool) -> Result<String> {
+        let record = VolumeRecord {
+            has_lost_writes,
+            ..self.aside_record(size.map(|size| size.to_string()))
+        };
         let (volumes, name) = (&self.volumes, record.name.clone());
         volumes.in_turn(&name, || {
             let data = volumes.data_dir(&name);

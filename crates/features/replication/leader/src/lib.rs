@@ -14,6 +14,7 @@ mod failover;
 mod inventory;
 mod metrics;
 mod problems;
+mod risks;
 mod run;
 mod server;
 mod service;
@@ -57,6 +58,8 @@ struct Heard {
     problems_since: BTreeMap<String, tokio::time::Instant>,
     /// The last request for a failover, by volume.
     failovers: BTreeMap<String, FailoverRequest>,
+    /// The volumes that were set aside after a failover, by node.
+    lost_writes: BTreeMap<String, Vec<String>>,
     /// Volumes to look at.
     marked: BTreeSet<String>,
 }

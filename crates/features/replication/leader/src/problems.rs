@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use skep_lease::status;
-use skep_objects::problems::{Level, Problem, Subject};
-use skep_store::StoreObject as _;
+use skep_objects::problems::{Level, Problem};
 use tokio::time::Instant;
 
-use crate::{ReplicatedVolumes, failover, inventory, read};
+use crate::{ReplicatedVolumes, inventory, read, risks};
 
 /// Replicas are behind for a moment after every handover, and unknown after an election.
 const GRACE: Duration = Duration::from_secs(5);
@@ -17,7 +16,6 @@ impl ReplicatedVolumes {
         let view = self.store.view();
         let volume = view.volume(id).filter(|volume| !volume.pending_delete)?;
         let ((replica_set, copies), reports) = (read(volume)?, self.reports(id));
-        let name = volume.name();
         let problem = status::problem(&replica_set, copies, &reports);
         let (what, why, level) = match (inventory::blocker(&view, id), problem) {
             (Some(why), _) => ("waits for a node", why, Level::Bad),
@@ -25,20 +23,9 @@ impl ReplicatedVolumes {
                 true => ("is not fully replicated", why, Level::Odd),
                 false => ("is not fully replicated", why, Level::Bad),
             },
-            (None, None) => {
-                let why = failover::obstacle(&view, name, &replica_set).filter(|_| copies > 1)?;
-                ("cannot fail over", why, Level::Odd)
-            }
+            (None, None) => return None,
         };
-        Some(Problem {
-            why,
-            level,
-            check: "volumes".to_owned(),
-            text: format!("The volume {name} {what}"),
-            advice: format!("to see all replicas: `docker volume inspect {name}`"),
-            about: vec![Subject::new("volumes", id, name)],
-            ..Problem::default()
-        })
+        Some(risks::about(volume, level, "", what, why))
     }
 
     /// Notes when a volume's problem has begun. To be called after each change of its state or reports.
@@ -55,6 +42,25 @@ impl ReplicatedVolumes {
     pub(crate) fn problems(&self) -> Vec<Problem> {
         let all = self.heard.lock().problems_since.clone();
         let lasting = all.iter().filter(|(_, since)| since.elapsed() >= GRACE);
-        lasting.filter_map(|(id, _)| self.problem(id)).collect()
+        let mut found: Vec<_> = lasting.filter_map(|(id, _)| self.problem(id)).collect();
+        let view = self.store.view();
+        for volume in view.volumes().filter(|it| !it.pending_delete) {
+            let Some((replica_set, copies)) = read(volume) else {
+                continue;
+            };
+            if let Some(report) = replica_set
+                .primary()
+                .and_then(|it| self.reports(&volume.id).remove(it))
+            {
+                found.extend(risks::nearly_full(volume, &report));
+            }
+            if copies > 1 && replica_set.is_made && !all.contains_key(&volume.id) {
+                found.extend(risks::of_failover(&view, volume, &replica_set));
+            }
+        }
+        let heard = self.heard.lock();
+        let lost = heard.lost_writes.iter();
+        found.extend(lost.filter_map(|(node, names)| risks::lost_writes(view.node(node)?, names)));
+        found
     }
 }

@@ -111,6 +111,7 @@ impl Planner {
             Some(Object::Node(node)) if is_removal => {
                 self.away.remove(&node.id);
                 self.copies.heard.lock().addrs.remove(&node.id);
+                self.copies.heard.lock().lost_writes.remove(&node.id);
                 return true;
             }
             Some(Object::Node(node)) => {

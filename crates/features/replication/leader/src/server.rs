@@ -51,6 +51,7 @@ impl copies_server::Copies for CopiesServer {
         let own = assignments_for(&assignments.borrow(), &node).volumes;
         let mut heard = copies.heard.lock();
         heard.addrs.insert(node.clone(), hello.addr);
+        heard.lost_writes.remove(&node);
         heard
             .marked
             .extend(own.into_iter().map(|assignment| assignment.id));
@@ -89,6 +90,9 @@ impl copies_server::Copies for CopiesServer {
         match decode(request.get_ref())? {
             NodeMessage::Report { volume, report } => copies.hear(&volume, node, *report),
             NodeMessage::Inventory(held) => copies.take_inventory(&node, held.as_deref()).await?,
+            NodeMessage::LostWrites(names) => {
+                copies.heard.lock().lost_writes.insert(node, names);
+            }
             NodeMessage::Change {
                 volume,
                 request,

@@ -66,6 +66,9 @@ pub enum NodeMessage {
     },
     /// A volume that the node has, for managers that were restored from a backup. None ends the inventory.
     Inventory(Option<Box<VolumeAssignment>>),
+    /// The node's volumes that were set aside after a failover. It may have no replica any more. Earlier releases
+    /// refuse this message.
+    LostWrites(Vec<String>),
 }
 
 /// A volume's state on a node. The leader keeps it in memory. Snapshot times are in milliseconds since 1970.
@@ -79,6 +82,9 @@ pub struct Report {
     /// The length of the image, on the primary.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub image_bytes: Option<u64>,
+    /// How much of its space or inodes is used, whichever is more. Only while it is mounted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub used_percent: Option<u64>,
     /// The snapshot time of the node's replica, if it is complete.
     #[serde(rename = "moment")]
     pub snapshot_time: Option<u64>,

@@ -8,7 +8,7 @@ use skep_agent::ManagerSession;
 use skep_lease::messages::{Assignments, Hello, NodeMessage};
 use skep_rpc::skep_v1::copies_client::CopiesClient;
 use tonic::transport::Channel;
-use tonic::{Status, Streaming};
+use tonic::{Code, Status, Streaming};
 
 use super::ReplicationNode;
 use super::context::{Context, tell};
@@ -16,6 +16,8 @@ use super::lease;
 
 /// A disk that hangs causes no event.
 const DISK_CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// So many names of set-aside volumes fit into one message.
+const MAX_NAMES: usize = 100;
 
 /// Forgets the channel when the session ends.
 struct Leave<'a>(&'a Context);
@@ -88,7 +90,7 @@ impl ReplicationNode {
 
     /// Reports all volumes, and then each one that changes.
     async fn report(&self, channel: &Channel) -> Status {
-        let mut told = BTreeMap::new();
+        let (mut told, mut told_lost) = (BTreeMap::new(), Vec::new());
         loop {
             let mut before = std::mem::take(&mut told);
             for volume in self.volumes() {
@@ -108,9 +110,18 @@ impl ReplicationNode {
                 }
                 told.insert(volume.id.clone(), report);
             }
+            let mut lost = self.context.volumes.with_lost_writes();
+            lost.truncate(MAX_NAMES);
+            if lost != told_lost {
+                match tell(channel.clone(), &NodeMessage::LostWrites(lost.clone())).await {
+                    Err(error) if error.code() != Code::InvalidArgument => return error,
+                    _ => told_lost = lost,
+                }
+            }
+            let has_volumes = !told.is_empty() || !told_lost.is_empty();
             tokio::select! {
                 () = self.context.news.notified() => {}
-                () = tokio::time::sleep(DISK_CHECK_INTERVAL), if !told.is_empty() => {}
+                () = tokio::time::sleep(DISK_CHECK_INTERVAL), if has_volumes => {}
             }
         }
     }

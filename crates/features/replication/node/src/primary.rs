@@ -69,6 +69,19 @@ impl Primary {
         self.original.size
     }
 
+    pub fn used_percent(&self) -> Option<u64> {
+        let data = self.volume.place.data();
+        let usage = rustix::fs::statvfs(&data)
+            .ok()
+            .filter(|_| is_mounted(&data))?;
+        let percent = |used: u64, available: u64| (used * 100).checked_div(used + available);
+        let blocks = percent(usage.f_blocks.saturating_sub(usage.f_bfree), usage.f_bavail);
+        blocks.max(percent(
+            usage.f_files.saturating_sub(usage.f_ffree),
+            usage.f_ffree,
+        ))
+    }
+
     /// Does what is due. After an error this is of no use any more.
     pub fn step(&mut self, assignment: &VolumeAssignment) -> Result<Gate, String> {
         let volume = Arc::clone(&self.volume);

@@ -286,7 +286,10 @@ impl Reconciler<'_> {
             _ => is_original && has_changes_of_its_own(own, taken_at),
         };
         if is_set_aside && replica.image().exists() {
-            let name = volume.place.set_aside(volume.options().size);
+            let has_lost_writes = role != Role::Stranger;
+            let name = volume
+                .place
+                .set_aside(volume.options().size, has_lost_writes);
             let name = name.map_err(|error| error.to_string())?;
             warn!(volume.name = %name, "data of a replicated volume kept as a local volume: it may have unreplicated changes");
         }

@@ -21,9 +21,11 @@ impl Reconciler<'_> {
         let problem = problem.or_else(|| self.growth.problem.clone());
         let converter = self.converter.as_mut();
         let conversion = converter.map(|it| (it.id().to_owned(), it.progress()));
+        let used_percent = self.primary.as_ref().and_then(Primary::used_percent);
         let facts = volume.facts.lock();
         let report = Report {
             lease,
+            used_percent,
             has_image: facts.has_image && disk_failure.is_none(),
             image_bytes: self.primary.as_ref().map(Primary::image_bytes),
             snapshot_time: facts.snapshot_time,
