@@ -1,5 +1,7 @@
 //! What the doctor reports about a volume whose replicas are up to date.
 
+use std::os::unix::fs::FileExt as _;
+
 use skep_testkit::database::{copy_in, status};
 use skep_testkit::{Cluster, Host, eventually, images};
 
@@ -63,4 +65,50 @@ fn the_doctor_names_a_local_volume_a_full_volume_and_lost_writes() {
     await_doctor(client, "a failover has lost", true);
     docker(host, &format!("volume rm {}", set_aside(host))).ok();
     await_doctor(client, "a failover has lost", false);
+}
+
+#[test]
+fn a_scrub_repairs_and_reports_a_damaged_replica() {
+    const OFFSET: u64 = 31 << 20;
+    let (mut cluster, primary, standby) = start("--constraint node.hostname==host5");
+    // The daemon compares a mounted volume when it starts, which would repair the replica too.
+    docker(&cluster.hosts[0], "service scale -d one=0").ok();
+    eventually("the task has stopped", || {
+        let running = docker(&cluster.hosts[primary], "ps -q").ok();
+        running.is_empty().then_some(()).ok_or(running)
+    });
+    cluster.hosts[primary].stop();
+    let image = cluster.hosts[standby]
+        .data_root()
+        .join("volumes/notes/image");
+    let image = std::fs::File::options()
+        .read(true)
+        .write(true)
+        .open(image)
+        .unwrap();
+    image.write_all_at(b"oops", OFFSET).unwrap();
+    image.sync_all().unwrap();
+
+    let files =
+        std::fs::read_dir(cluster.hosts[primary].data_root().join("volume-copies")).unwrap();
+    let file = files
+        .map(|it| it.unwrap().path())
+        .find(|it| it.extension() == Some("json".as_ref()))
+        .unwrap();
+    let mut record: serde_json::Value =
+        serde_json::from_slice(&std::fs::read(&file).unwrap()).unwrap();
+    let node = docker(&cluster.hosts[standby], "info -f {{.Swarm.NodeID}}").ok();
+    record["scrubs"][node.trim()]["since"] = 0.into();
+    std::fs::write(file, record.to_string()).unwrap();
+    cluster.hosts[primary].start().unwrap();
+
+    await_text(&cluster.hosts[0], "volume inspect notes", "ScrubbedAt");
+    await_doctor(&cluster.hosts[0], "up to 65536 bytes differed", true);
+    eventually("the replica is repaired", || {
+        let mut bytes = [0; 4];
+        image.read_exact_at(&mut bytes, OFFSET).unwrap();
+        (bytes != *b"oops")
+            .then_some(())
+            .ok_or_else(|| "it is damaged".to_owned())
+    });
 }

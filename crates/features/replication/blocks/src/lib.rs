@@ -7,6 +7,7 @@
 //! - [`ReplicaImage`]: the other end.
 //! - [`ImageReader`]: reads an image past the host's page cache.
 //! - [`hashes`]: compares two images, when the record of written blocks is lost.
+//! - [`scrub`]: compares a part of them, to find damage.
 //!
 //! **Invariants.** A replica is a snapshot of the whole file system, also after a crash of its node. The file system is
 //! frozen only while the last changes are read into memory, never for the network.
@@ -17,6 +18,7 @@ pub mod hashes;
 mod ranges;
 mod reader;
 mod replica;
+pub mod scrub;
 pub mod send;
 pub mod stream;
 

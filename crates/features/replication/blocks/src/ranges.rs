@@ -50,6 +50,14 @@ impl Ranges {
         others.iter(u64::MAX).for_each(|range| self.add(range));
     }
 
+    #[must_use]
+    pub fn overlaps(&self, range: Range) -> bool {
+        let mut before = self.ends.range(..range.offset.saturating_add(range.length));
+        before
+            .next_back()
+            .is_some_and(|(_, end)| *end > range.offset)
+    }
+
     /// The ranges in order, in pieces of at most `longest` bytes.
     pub fn iter(&self, longest: u64) -> impl Iterator<Item = Range> {
         self.ends.iter().flat_map(move |(start, end)| {

@@ -60,6 +60,15 @@ impl ImageReader {
         Ok(place)
     }
 
+    /// Whether a range is known to take no space, and so to be zero.
+    #[must_use]
+    pub fn is_hole(&self, range: Range) -> bool {
+        match rustix::fs::seek(&self.file, SeekFrom::Data(range.offset)) {
+            Ok(start) => start >= range.offset.saturating_add(range.length),
+            Err(error) => error == rustix::io::Errno::NXIO,
+        }
+    }
+
     /// Where the image has content: the rest takes no space, and is zero.
     ///
     /// # Errors

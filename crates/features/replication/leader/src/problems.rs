@@ -53,6 +53,7 @@ impl ReplicatedVolumes {
                 .and_then(|it| self.reports(&volume.id).remove(it))
             {
                 found.extend(risks::nearly_full(volume, &report));
+                found.extend(risks::damage(volume, &replica_set, &report));
             }
             if copies > 1 && replica_set.is_made && !all.contains_key(&volume.id) {
                 found.extend(risks::of_failover(&view, volume, &replica_set));

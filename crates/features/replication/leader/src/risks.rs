@@ -43,6 +43,31 @@ pub(super) fn nearly_full(volume: &Volume, report: &Report) -> Option<Problem> {
     })
 }
 
+/// What the primary has found by scrubbing.
+pub(super) fn damage(
+    volume: &Volume,
+    replica_set: &ReplicaSet,
+    report: &Report,
+) -> Option<Problem> {
+    let primary = replica_set.host(replica_set.primary()?);
+    let why = report.replicas.iter().find_map(|(node, replica)| {
+        let host = replica_set.host(node);
+        match (replica.scrub.unreadable_bytes, replica.scrub.repaired_bytes) {
+            (0, 0) => None,
+            (0, bytes) => Some(format!(
+                "up to {bytes} bytes differed on {host}, and were copied from {primary} again"
+            )),
+            (bytes, _) => Some(format!("up to {bytes} bytes cannot be read on {primary}")),
+        }
+    })?;
+    Some(Problem {
+        advice:
+            "check the disks of its nodes, and verify the data with the application's own tools"
+                .to_owned(),
+        ..about(volume, Level::Bad, "scrub", "may be damaged", why)
+    })
+}
+
 /// Why a failover would not happen, or would leave other data of the task behind.
 pub(super) fn of_failover(
     view: &View,

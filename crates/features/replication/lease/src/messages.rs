@@ -119,6 +119,19 @@ pub struct ReplicaReport {
     pub sent_bytes: u64,
     /// How long writers waited for the last snapshot.
     pub pause_millis: u64,
+    pub scrub: Scrub,
+}
+
+/// What scrubbing has found in one replica. Findings stay until a later scrub has finished without them.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Scrub {
+    /// When the last one finished, or when the primary first sent to this replica.
+    pub since: u64,
+    pub has_finished: bool,
+    pub repaired_bytes: u64,
+    /// On the primary.
+    pub unreadable_bytes: u64,
 }
 
 /// The reports of a volume, by node.

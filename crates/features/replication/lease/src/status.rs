@@ -99,6 +99,12 @@ fn member(replica_set: &ReplicaSet, member: &Member, reports: &Reports, now: u64
     if let Some(seen) = seen(replica_set, node, reports) {
         show("SentBytes", seen.sent_bytes.into());
         show("PauseMilliseconds", seen.pause_millis.into());
+        if seen.scrub.has_finished {
+            show("ScrubbedAt", time(seen.scrub.since).into());
+        }
+        if seen.scrub.repaired_bytes > 0 {
+            show("RepairedBytes", seen.scrub.repaired_bytes.into());
+        }
     }
     if let Some(problem) = problem_of(replica_set, member, reports) {
         show("Problem", problem.into());

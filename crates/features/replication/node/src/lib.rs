@@ -10,6 +10,7 @@
 //! - `sender`, `link`, `receiver`, `wire`: replicas and grants between two nodes.
 //! - `group`, `group_commit`: the volumes of one task, which are replicated and fail over together.
 //! - `converter`, `growth`: the reconciler's work for a conversion, and for a larger size.
+//! - `scrubber`: compares a replica with the image from time to time.
 //! - `disk_probe`: detects a failed disk on the primary.
 //!
 //! They are threads because nearly all they do waits for a disk.
@@ -31,6 +32,7 @@ mod original;
 mod primary;
 mod receiver;
 mod reconciler;
+mod scrubber;
 mod sender;
 mod volume;
 mod wire;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rustix::io::Errno;
+use skep_blocks::scrub::{self, Findings};
 use skep_blocks::send::Live as _;
 use skep_blocks::{BLOCK, Base, GroupSnapshot, ImageReader, Parcel, Ranges, Snapshot, hashes};
 use tokio_util::sync::CancellationToken;
@@ -198,6 +199,26 @@ impl Link {
         }
         self.has_read = true;
         Ok(())
+    }
+
+    /// Compares one window with the replica, after a round that has succeeded. The next round repairs what differs.
+    pub fn scrub(&mut self, offset: u64) -> io::Result<Findings> {
+        let mut wire = self.wire.take().ok_or(io::ErrorKind::NotConnected)?;
+        wire.timeout = STALL_TIMEOUT;
+        let volume = self.volume.id.clone();
+        wire.say(&Call::Scrub { volume, offset })?;
+        let original = &self.follower.original;
+        let chunks = scrub::chunks(offset, original.size);
+        let own = scrub::checksums(&mut ImageReader::open(&original.image)?, &chunks);
+        let replica = match wire.answer()? {
+            Answer::Checksums(Some(snapshot), all) if self.known == [snapshot.at] => all,
+            _ => return Err(out_of_turn()),
+        };
+        self.missing.add_all(&self.follower.take_all()?);
+        let findings = scrub::compare(&chunks, &own, &replica, &self.missing);
+        self.missing.add_all(&findings.differing);
+        self.wire = Some(wire);
+        Ok(findings)
     }
 
     /// Notes a snapshot that the replica may reach, even if the confirmation is lost.

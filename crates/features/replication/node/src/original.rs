@@ -245,6 +245,15 @@ impl Follower {
         self.missed(|missed| missed.is_unknown)
     }
 
+    /// Takes the tracked changes. They cover every write that an earlier read may have seen, because a block is marked
+    /// before it is written, and a mount in progress is waited for.
+    pub fn take_all(&self) -> io::Result<Ranges> {
+        let _turn = self.original.turn.lock();
+        // Fails for an image that was released, whose writes are not tracked.
+        self.original.is_mounted()?;
+        self.round().take()
+    }
+
     /// Clears the tracked changes. When this returns, all of them are in the image.
     pub fn reset(&self) -> io::Result<()> {
         self.missed(std::mem::take);

@@ -3,7 +3,7 @@
 use std::io::{self, ErrorKind, Write as _};
 use std::sync::Arc;
 
-use skep_blocks::{Base, ImageReader, Parcel, ReplicaError, ReplicaImage, Snapshot, hashes};
+use skep_blocks::{Base, ImageReader, Parcel, ReplicaError, ReplicaImage, Snapshot, hashes, scrub};
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
@@ -59,6 +59,18 @@ fn answer(wire: &mut Wire, node: &str, all: &AllVolumes) -> io::Result<Answer> {
             drop(files);
             volume.notify.notify_all();
             Ok(Answer::Has(Some(received?)))
+        }
+        Call::Scrub { volume, offset } => {
+            let volume = find(&volume)?;
+            admit(&volume, node)?;
+            let _files = volume.files.lock();
+            let replica = ReplicaImage::at(&volume.place.dir());
+            let mut image = ImageReader::open(&replica.image())?;
+            let chunks = scrub::chunks(offset, image.size()?);
+            Ok(Answer::Checksums(
+                replica.snapshot(),
+                scrub::checksums(&mut image, &chunks),
+            ))
         }
         _ => Err(out_of_turn()),
     }

@@ -18,6 +18,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::context::wall_clock;
 use super::link::{Confirmed, Link, OpenRound};
+use super::scrubber::Scrubber;
 use super::volume::Volume;
 use super::wire::Call;
 
@@ -73,13 +74,19 @@ impl Senders {
     }
 
     fn run(&self, sender: &Arc<Sender>) {
-        let mut heard = 0;
+        let (mut heard, mut scrubber) = (0, Scrubber::default());
         while !sender.stop.is_cancelled() {
             let pause = sender.until_due();
             match pause.is_zero().then(|| self.group_of(sender)) {
                 Some(Some(group)) => run_round(&group),
                 Some(None) => sender.volume.notify.wait(&mut heard, SIBLING_PAUSE),
-                None => sender.volume.notify.wait(&mut heard, pause),
+                None => {
+                    let scrub_pause = scrubber.step(&mut sender.state.lock().0);
+                    sender
+                        .volume
+                        .notify
+                        .wait(&mut heard, scrub_pause.min(sender.until_due()));
+                }
             }
         }
     }

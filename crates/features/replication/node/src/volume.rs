@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use skep_blocks::ReplicaImage;
 use skep_engine::volume::ReplicatedVolume;
 use skep_files::Durability;
-use skep_lease::messages::{NodeMessage, ReplicaReport, Report, VolumeAssignment};
+use skep_lease::messages::{NodeMessage, ReplicaReport, Report, Scrub, VolumeAssignment};
 use skep_lease::{LeaseState, Request, Saved, VolumeOptions, Writing};
 use skep_runtime::image_disk::watchdog::{self, Watchdog};
 use tokio_util::sync::CancellationToken;
@@ -39,6 +39,8 @@ pub(super) struct Record {
     pub is_original: bool,
     /// The primary last said that the replica here exceeds the maximum lag.
     pub is_behind: bool,
+    /// Of the replicas that this node has sent to, by node.
+    pub scrubs: BTreeMap<String, Scrub>,
 }
 
 pub(super) struct Volume {
@@ -183,6 +185,10 @@ impl Volume {
             if let Ok(options) = VolumeOptions::parse(&assignment.options) {
                 *self.options.lock() = options;
             }
+            state
+                .record
+                .scrubs
+                .retain(|node, _| assignment.replica_set.has(node));
             state.record.assignment = assignment;
         }
         // If it fails, the lease's thread tries again and says why.

@@ -3,6 +3,7 @@
 //! ```text
 //! frame:  length u32, little-endian | JSON
 //! round:  Round -> Has, [Compare, Hashes -> Hashes + bytes], then Unchanged -> Has, or Parcel -> Ready, pieces -> Has
+//! scrub:  Scrub -> Checksums, between two rounds
 //! ```
 
 use std::io::{self, Read, Write};
@@ -10,7 +11,7 @@ use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use skep_blocks::{Parcel, Snapshot};
+use skep_blocks::{Parcel, Snapshot, scrub::Checksum};
 use skep_rpc::ReplicationStream;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufStream};
 use tokio::runtime::Handle;
@@ -48,6 +49,11 @@ pub(super) enum Call {
         /// About as much follows.
         bytes: u64,
     },
+    /// Read one window of the replica. Earlier releases refuse it.
+    Scrub {
+        volume: String,
+        offset: u64,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,6 +65,8 @@ pub(super) enum Answer {
     /// So many bytes follow.
     Hashes(u64),
     Ready,
+    /// With the snapshot of which they are.
+    Checksums(Option<Snapshot>, Vec<Checksum>),
     /// The connection ends with it.
     Refused(String),
 }

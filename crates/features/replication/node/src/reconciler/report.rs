@@ -12,7 +12,17 @@ impl Reconciler<'_> {
     /// Reports the state to the managers, the log, and `volume inspect` on this node.
     pub(super) fn report(&mut self, assignment: &VolumeAssignment, problem: Option<String>) {
         let volume = self.volume;
-        let (replicas, set_aside) = (volume.replicas(), volume.place.all_set_aside());
+        let (mut replicas, set_aside) = (volume.replicas(), volume.place.all_set_aside());
+        for (node, replica) in &mut replicas {
+            replica.scrub = volume
+                .state
+                .lock()
+                .record
+                .scrubs
+                .get(node)
+                .copied()
+                .unwrap_or_default();
+        }
         let lease = volume.state.lock().lease_state.lease().cloned();
         let grows = self.primary.is_some() && volume.options().size.is_none();
         let full = || (grows && !volume.has_space(0)).then(|| "its disk is full".to_owned());
@@ -50,6 +60,25 @@ impl Reconciler<'_> {
             shown["Siblings"] = siblings.into();
         }
         volume.place.set_status(shown);
+        self.log_lag(&report);
+        let before = volume.report.lock().replace(report.clone());
+        if before.as_ref() != Some(&report) {
+            volume.context.news.notify_one();
+        }
+        let told = before.and_then(|before| before.problem);
+        if report.problem != told || report.problem.is_some() != self.failure.is_some() {
+            self.failure = report.problem.map(|error| {
+                error!(volume.name = %name, %error, "volume replication failed on this node");
+                volume
+                    .context
+                    .status
+                    .degrade(format!("volume {name}: {error}"))
+            });
+        }
+    }
+
+    fn log_lag(&mut self, report: &Report) {
+        let name = &self.volume.name;
         for (node, replica) in report
             .replicas
             .iter()
@@ -73,20 +102,6 @@ impl Reconciler<'_> {
                 }
                 _ => {}
             }
-        }
-        let before = volume.report.lock().replace(report.clone());
-        if before.as_ref() != Some(&report) {
-            volume.context.news.notify_one();
-        }
-        let told = before.and_then(|before| before.problem);
-        if report.problem != told || report.problem.is_some() != self.failure.is_some() {
-            self.failure = report.problem.map(|error| {
-                error!(volume.name = %name, %error, "volume replication failed on this node");
-                volume
-                    .context
-                    .status
-                    .degrade(format!("volume {name}: {error}"))
-            });
         }
     }
 }
