@@ -24,6 +24,7 @@
 pub mod api;
 pub mod autoscale;
 pub mod backup_destination;
+pub mod backup_state;
 mod commit;
 pub mod convert;
 pub mod encoding;

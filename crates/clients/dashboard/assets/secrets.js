@@ -12,7 +12,7 @@ import { h } from "./dom.js";
 import { byteSize, parseTime } from "./format.js";
 import { pageTitle, serviceLinks, servicesUsing } from "./objects.js";
 import { table } from "./table.js";
-import { button, emptyMessage, formField, matchesSearch, operatorButton, setUi, timeElement, ui } from "./ui.js";
+import { button, emptyMessage, formField, link, matchesSearch, operatorButton, setUi, timeElement, ui } from "./ui.js";
 
 /**
  * Secrets and configs are alike, except that the content of a secret is never shown.
@@ -28,11 +28,20 @@ export function secretsOrConfigsView(kind) {
       !item.Spec.Name.startsWith("skep-stack-file-") &&
       !item.Spec.Labels?.[REGISTRY_LABEL],
   );
-  const of = (/** @type {any} */ item) =>
-    servicesUsing(
+  /** @type {{ id: string, user: { kind: string, id: string, name: string } }[]} */
+  const references = cachedGet("/swarm/references", ["secret", "config", "service", "volume"]).data ?? [];
+  const usersOf = (/** @type {any} */ item) => {
+    const services = servicesUsing(
       (template) => template.ContainerSpec?.[many],
       (reference) => reference[`${many.slice(0, -1)}ID`] === item.ID,
     );
+    const named = references.filter(({ id, user }) => id === item.ID && !services.some((it) => it.ID === user.id));
+    const others = named.map(({ user }, i) => [
+      services.length + i > 0 && ", ",
+      user.kind === "services" ? link(`#/services/${user.id}`, user.name) : `${user.kind.slice(0, -1)} ${user.name}`,
+    ]);
+    return [...serviceLinks(services), ...others];
+  };
   return [
     pageTitle(
       many,
@@ -54,7 +63,7 @@ export function secretsOrConfigsView(kind) {
               ? h("button", { type: "button", class: "link", onclick: () => showConfig(row) }, row.Spec.Name)
               : row.Spec.Name,
         },
-        { name: "Services", width: "2fr", cell: (row) => serviceLinks(of(row)) },
+        { name: "Used by", width: "2fr", cell: usersOf },
         {
           name: "Updated",
           width: "8rem",

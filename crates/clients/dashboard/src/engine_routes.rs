@@ -17,6 +17,7 @@ const VIEWER: &[&str] = &[
     "GET system/figures",
     "GET swarm/tasks",
     "GET swarm/doctor",
+    "GET swarm/references",
     "GET nodes",
     "GET nodes/*",
     "GET services",

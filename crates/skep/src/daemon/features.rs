@@ -11,7 +11,7 @@ use crate::http::{Api, server};
 use crate::observe::Facts;
 
 /// The services that run on the leader, and those that run on every node of a swarm.
-pub fn in_swarm(facts: &Facts, jobs: Arc<dyn skep_jobs::Daemon>) -> Features {
+pub fn in_swarm(facts: &Facts, jobs: Arc<super::jobs::JobsDaemon>) -> Features {
     let proxies = facts.config().engine.registries.proxies.clone();
     Features::new(
         facts.supervisor.clone(),
@@ -20,10 +20,11 @@ pub fn in_swarm(facts: &Facts, jobs: Arc<dyn skep_jobs::Daemon>) -> Features {
             Arc::new(skep_replication_leader::ReplicationLeader::default()),
             Arc::new(skep_images_leader::ImagesLeader::default()),
             Arc::new(skep_csi_leader::CsiLeader),
-            Arc::new(skep_jobs::Jobs(jobs)),
+            Arc::new(skep_jobs::Jobs(jobs.clone())),
             Arc::new(skep_alerts::Alerts(Box::new(move || proxies.rule()))),
             Arc::new(super::dashboard_users::DashboardUsers),
-            Arc::new(super::backup_secrets::BackupSecrets::default()),
+            Arc::new(skep_backup_leader::VolumeBackups::default()),
+            Arc::new(skep_backup_leader::SwarmBackups(jobs)),
         ],
         vec![
             ("volume replication", skep_replication_node::start),

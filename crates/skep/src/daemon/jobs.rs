@@ -35,11 +35,14 @@ impl JobsDaemon {
         self.api.get_or_init(|| Arc::downgrade(api));
     }
 
+    /// `None` while the daemon starts.
+    pub fn api(&self) -> Option<Arc<Api>> {
+        self.api.get().and_then(Weak::upgrade)
+    }
+
     async fn read_log(&self, task: &str) -> Result<String, CliError> {
         let api = self
-            .api
-            .get()
-            .and_then(Weak::upgrade)
+            .api()
             .ok_or_else(|| CliError::new("the daemon is starting"))?;
         let path = format!("/tasks/{task}/logs?stdout=1&stderr=1&tail={MAX_LINES}");
         let bytes = server::client(&api)

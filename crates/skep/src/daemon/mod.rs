@@ -4,7 +4,6 @@
 //! bounded time. Containers continue to run after the daemon exits, unless `--stop-containers` is set.
 
 mod activation;
-mod backup_secrets;
 pub mod builder;
 mod dashboard;
 mod dashboard_users;
@@ -22,6 +21,7 @@ mod remap;
 mod serve;
 mod shutdown;
 mod signals;
+mod swarm_backups;
 mod tls;
 
 use std::process::ExitCode;

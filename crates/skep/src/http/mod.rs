@@ -227,6 +227,7 @@ impl Api {
                 Arc::new(backup_host::BackupHost {
                     facts: facts.clone(),
                     swarm: swarm.clone(),
+                    timed_out: None.into(),
                 }),
                 facts.supervisor.register("volume backups"),
             ),

@@ -2,6 +2,7 @@
 
 mod damage;
 mod manual;
+mod policy;
 mod rebuild;
 mod replicated;
 mod retention;

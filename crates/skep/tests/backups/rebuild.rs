@@ -94,13 +94,21 @@ fn a_swarm_is_rebuilt_from_the_bucket_and_the_password() {
     let refused = skep(&cluster.hosts[4], &format!("volume backup own {place}")).refused();
     assert!(refused.contains("this node gets it only for"), "{refused}");
 
-    skep(manager, "secret rm backup-keys.v2").ok();
+    let refused = skep(manager, "secret rm backup-keys.v2").refused();
+    assert!(
+        refused.contains("service: s_db; and the following volume: s_db"),
+        "{refused}"
+    );
+    let mount = "--mount src=more,dst=/more,volume-label=skep.backup.secret=missing";
+    skep(
+        manager,
+        &format!("service create -d --no-resolve-image --replicas 0 {mount} box"),
+    )
+    .ok();
     eventually("the doctor misses the secret", || {
         let doctor = skep(manager, "swarm doctor").stdout;
-        let has = |it: &&str| doctor.contains(&format!("The volume {it} cannot be backed up"));
-        ["s_db", "s_files"]
-            .iter()
-            .all(has)
+        doctor
+            .contains("The volume more cannot be backed up")
             .then_some(())
             .ok_or(doctor)
     });

@@ -52,7 +52,15 @@ fn restore_and_retention_follow_a_replicated_volume_between_nodes() {
     let constraint = format!("--constraint-add node.hostname=={}", second.name);
     skep(client, &format!("service update -d {constraint} db")).ok();
     await_task(second);
+    eventually("the new primary knows the last backup", || {
+        let shown = super::status(second, "data");
+        (shown["Last"]["ID"] == two)
+            .then_some(())
+            .ok_or(shown.to_string())
+    });
     let three = back_up(second, "data", "three");
+    assert_eq!(super::status(client, "data")["Last"]["ID"], three);
+    assert_ne!(super::status(first, "data")["Last"]["ID"], two);
     await_doctor(client, false);
     assert_eq!(restored(first, "--from data"), "three");
     assert_eq!(backups(client, "data", ""), [two, three]);

@@ -59,7 +59,7 @@ pub use manager::{Manager, ManagerConfig, ManagerError, ManagerExit, NewCluster}
 pub use orchestrator::rebalance::RebalanceRequest;
 pub use plugin_records::plugin_allocation;
 pub use records::RecordClient;
-pub use service::{LeaderService, LeaderServices, Sessions, Term};
+pub use service::{LeaderService, LeaderServices, Reference, Sessions, Term};
 pub use unlock::unlock_key;
 
 /// What leader services use of the manager, beside [`volumes`].

@@ -4,11 +4,11 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use skep_async_trait::async_trait;
-use skep_objects::problems::Problem;
+use skep_objects::problems::{Problem, Subject};
 use skep_objects::swarmkit::{Service, Task, UpdateServiceRequest, Volume};
 use skep_rpc::swarmkit::control_server::Control;
 use skep_store::records::UnreadableRecord;
-use skep_store::{Store, Tx, TxError, View};
+use skep_store::{Store, StoreObject as _, Tx, TxError, View};
 use skep_supervisor::{ServiceError, StatusHandle, Supervisor};
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
@@ -19,6 +19,7 @@ use crate::dispatcher::Dispatcher;
 use crate::engines::Engines;
 use crate::leader_part::LeaderPart;
 use crate::metrics::MetricFamily;
+use crate::volumes::find_secret;
 
 /// The part of a feature that runs on the leader. It lives as long as the daemon, and keeps what belongs to one term in
 /// a [`LeaderPart`]. Only `name` and `run` are required.
@@ -77,6 +78,11 @@ pub trait LeaderService: Debug + Send + Sync + 'static {
         Ok(())
     }
 
+    /// The secrets and configs that it reads because a label names them. They cannot be removed. Called on every manager.
+    fn references(&self, _view: &View) -> Vec<Reference> {
+        Vec::new()
+    }
+
     /// Adds information to a volume before it is returned to a client.
     fn describe_volume(&self, _volume: &mut Volume) {}
 
@@ -103,6 +109,30 @@ pub trait LeaderService: Debug + Send + Sync + 'static {
     /// Called on every manager, also on followers.
     fn metrics(&self) -> Vec<MetricFamily> {
         Vec::new()
+    }
+}
+
+/// A use of a secret or config other than in a container.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, serde::Serialize)]
+pub struct Reference {
+    /// The id of the version that is read, so that superseded versions can be removed.
+    pub id: String,
+    /// Of the kind `services`, `volumes` or `settings`.
+    pub user: Subject,
+}
+
+impl Reference {
+    #[must_use]
+    pub fn new(id: &str, user: Subject) -> Self {
+        let id = id.to_owned();
+        Self { id, user }
+    }
+
+    /// A use by a label of the swarm. Operators know it by its flag.
+    #[must_use]
+    pub fn by_setting(id: &str, label: &str) -> Self {
+        let flag = skep_objects::labels::find(label).map_or(label, |it| it.flag);
+        Self::new(id, Subject::new("settings", label, &format!("--{flag}")))
     }
 }
 
@@ -134,6 +164,22 @@ impl LeaderServices {
     pub fn new(supervisor: Supervisor, all: Vec<Arc<dyn LeaderService>>) -> Self {
         let all = all.into();
         Self { supervisor, all }
+    }
+
+    /// The references of all features, and those of cluster volumes, whose driver needs their secrets to delete them.
+    #[must_use]
+    pub fn references(&self, view: &View) -> Vec<Reference> {
+        let mut all: Vec<_> = self.iter().flat_map(|it| it.references(view)).collect();
+        for volume in view.volumes() {
+            let wanted = volume.spec.iter().flat_map(|spec| &spec.secrets);
+            for secret in wanted.filter_map(|it| find_secret(view, &it.secret)) {
+                let user = Subject::new("volumes", &volume.id, volume.name());
+                all.push(Reference::new(&secret.id, user));
+            }
+        }
+        all.sort();
+        all.dedup();
+        all
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Arc<dyn LeaderService>> {

@@ -25,6 +25,11 @@ impl SwarmNode {
         manager.map(|manager| manager.metrics()).unwrap_or_default()
     }
 
+    /// The uses of secrets and configs other than in containers.
+    pub fn references(&self) -> Result<Vec<skep_manager::Reference>, SwarmError> {
+        Ok(self.inner.config.features.leader.references(&self.view()?))
+    }
+
     /// Every object of the swarm, for users to read; none on a node that is not a manager.
     pub fn objects(&self) -> Option<serde_json::Value> {
         let manager = self.membership().manager().ok()?;

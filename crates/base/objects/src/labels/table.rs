@@ -158,6 +158,16 @@ table! {
         BACKUP_AFTER_LABEL = "skep.backup.after", [Volume], any, "", "",
             "A command to run in the container after each backup";
     }
+    "Swarm backups", "swarm-backup.md#scheduled-backups" {
+        SWARM_BACKUP_LABEL = "skep.swarm-backup", [Swarm], schedule, "backup", "",
+            "The schedule: a cron expression, or a word such as `@daily`";
+        SWARM_BACKUP_TO_LABEL = "skep.swarm-backup.to", [Swarm], destination, "backup-to", "",
+            "The repository. Required";
+        SWARM_BACKUP_SECRET_LABEL = "skep.swarm-backup.secret", [Swarm], any, "backup-secret", "",
+            "The secret with the repository's password and keys. Required";
+        SWARM_BACKUP_KEEP_LABEL = "skep.swarm-backup.keep", [Swarm], retention, "backup-keep", "",
+            "The retention policy. The default is to keep all";
+    }
     "Cluster volumes (CSI)", "cluster-volumes.md" {
         CSI_SOCKET_LABEL = "skep.csi.socket", [Service, ServiceContainer], any, "", "",
             "The path of a CSI driver's socket in its container";

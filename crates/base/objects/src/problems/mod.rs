@@ -27,7 +27,7 @@ pub const VOLUME_IN_USE: &str = "is in use by another task";
 pub const NO_INGRESS_ADDRESS: &str = "this node has no address on the ingress network, which is full: it serves no published ports and no domains";
 
 /// The kinds of problems, named as the checks of `swarm doctor`.
-pub const CHECKS: [&str; 10] = [
+pub const CHECKS: [&str; 11] = [
     "quorum",
     "nodes",
     "reports",
@@ -38,6 +38,7 @@ pub const CHECKS: [&str; 10] = [
     "addresses",
     "volumes",
     "upgrade",
+    "backups",
 ];
 
 /// Whether a problem is shown in red, and sent to the webhook.

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use futures::future::BoxFuture;
 use skep_engine::EngineConfig;
+use skep_objects::backup_state::{Report, State};
 
 /// The daemon's settings, which a reload may change.
 #[derive(Debug, Clone)]
@@ -29,12 +30,26 @@ pub struct LastBackup {
     pub running_since: Option<i64>,
 }
 
+/// What the managers say about a volume.
+#[derive(Debug)]
+pub enum Answer {
+    State(State),
+    /// This node is in no swarm.
+    NoSwarm,
+    /// The managers are dockerd, or of an older release.
+    Unsupported,
+    /// They refuse or do not answer, with the reason.
+    Failed(String),
+}
+
 /// The daemon.
 pub trait BackupHost: std::fmt::Debug + Send + Sync {
     fn config(&self) -> BackupConfig;
     fn host_name(&self) -> String;
     /// The content of a swarm secret, from the managers.
     fn swarm_secret<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<Vec<u8>, String>>;
+    /// Sends the managers a volume's last run, and asks for its current policy.
+    fn exchange(&self, report: Report) -> BoxFuture<'_, Answer>;
     /// Updates the metrics.
     fn set_last_backups(&self, all: Vec<LastBackup>);
 }

@@ -8,6 +8,7 @@ mod hooks;
 mod host;
 mod last_mounts;
 mod make;
+mod managers;
 mod policy;
 mod policy_labels;
 mod process;
@@ -39,9 +40,10 @@ use tokio_util::sync::CancellationToken;
 use self::policy::{BackupPolicy, Labels};
 use self::records::{Record, Records};
 
-pub use host::{BackupConfig, BackupHost, LastBackup};
+pub use host::{Answer, BackupConfig, BackupHost, LastBackup};
 pub use process::{ROLE, main};
 pub use restore::RestoreRequest;
+pub use swarm_state::SwarmHistory;
 
 /// The name that is listed as the volume's user during the operation.
 const USER: &str = "backup";
@@ -138,11 +140,11 @@ pub struct Made {
     /// Why its files may not be from one point in time, although the volume's driver promises that.
     inconsistency: Option<String>,
     /// The repository's id.
-    repository: String,
+    pub repository: String,
     /// How many pack files the repository has lost. This backup needs none of them.
     pub missing_packs: usize,
     /// The ids of the snapshots that the repository had before.
-    earlier: Vec<String>,
+    pub earlier: Vec<String>,
     /// Why old backups were not removed.
     retention_error: Option<String>,
 }
@@ -297,7 +299,7 @@ impl Backups {
     }
 
     /// `None` unless this node has a replicated volume of this name.
-    async fn replicas(&self, volume: &str) -> Result<Option<Replicas>> {
+    fn replicated_id(&self, volume: &str) -> Option<String> {
         let volumes = self.0.engine.volumes();
         let ids: Vec<String> = volumes.gates().borrow().keys().cloned().collect();
         let is_its = |id: &String| {
@@ -305,7 +307,12 @@ impl Backups {
                 .replicated(id, volume)
                 .is_ok_and(|it| it.is_placed())
         };
-        let Some(id) = ids.into_iter().find(is_its) else {
+        ids.into_iter().find(is_its)
+    }
+
+    async fn replicas(&self, volume: &str) -> Result<Option<Replicas>> {
+        let volumes = self.0.engine.volumes();
+        let Some(id) = self.replicated_id(volume) else {
             return Ok(None);
         };
         let status = volumes.inspect(volume).await?.status.unwrap_or_default();

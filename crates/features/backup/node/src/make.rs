@@ -27,6 +27,22 @@ struct Attempt {
     before: Record,
     record: Record,
     replicas: Option<Replicas>,
+    /// Another node may have made backups that the record lacks.
+    may_be_outdated: bool,
+}
+
+impl Attempt {
+    /// The schedule and the status are about the labels' destination only.
+    fn is_elsewhere(&self, destination: &str) -> bool {
+        let own = &self.policy.destination;
+        Destination::parse(own).is_ok() && !Destination::is_same(destination, own)
+    }
+
+    /// Whether a missing repository may be a share that is not mounted, so that a schedule must not create one.
+    fn expects_repository(&self) -> bool {
+        !self.record.repository.is_empty()
+            || self.may_be_outdated && self.record.destination.starts_with('/')
+    }
 }
 
 impl Backups {
@@ -76,10 +92,9 @@ impl Backups {
         };
         let is_cancelled = made.is_err() && cancelled.is_cancelled();
         for (number, attempt) in attempts.into_iter().enumerate() {
-            // The schedule and the status are about the labels' destination only.
-            let own = &attempt.policy.destination;
-            let is_elsewhere = Destination::parse(own).is_ok()
-                && (destination.as_ref()).is_some_and(|it| !Destination::is_same(it, own));
+            let is_elsewhere = destination
+                .as_ref()
+                .is_some_and(|it| attempt.is_elsewhere(it));
             let counts = by == By::Schedule || !(is_elsewhere || is_cancelled);
             self.record(attempt, made.as_ref().map(|all| &all[number]), counts);
         }
@@ -105,6 +120,7 @@ impl Backups {
         policy: BackupPolicy,
         group: &[String],
     ) -> Result<Attempt> {
+        let may_be_outdated = !self.synchronize(&volume).await;
         let mut before = self.record_of(&volume).await?;
         before.companions = group.iter().filter(|it| **it != volume).cloned().collect();
         if before.local_id.is_empty() {
@@ -120,6 +136,7 @@ impl Backups {
             before,
             record,
             replicas: None,
+            may_be_outdated,
         })
     }
 
@@ -166,14 +183,19 @@ impl Backups {
         let mut all = self
             .with_hooks(by, attempts, target, progress, cancelled)
             .await?;
-        let is_complete = all.iter().all(|made| made.problem().is_none());
+        let is_current = self.confirm_all(by, attempts, &mut all).await;
+        let is_complete = is_current && all.iter().all(|made| made.problem().is_none());
         for (attempt, made) in attempts.iter_mut().zip(&mut all) {
             let (record, policy) = (&mut attempt.record, &attempt.policy);
             let retention = Retention {
                 replicas: attempt.replicas.clone(),
                 created: Timestamp::parse(&record.volume_created),
-                is_known_repository: record.repository == made.repository,
                 manual_hours: self.0.host.config().keep_manual_hours,
+                is_known_repository: record.repository == made.repository
+                    && record
+                        .backup
+                        .as_ref()
+                        .is_some_and(|it| it.host == made.backup.host),
             };
             record.repository.clone_from(&made.repository);
             if is_complete && Destination::is_same(&target.destination, &policy.destination) {
@@ -193,6 +215,35 @@ impl Backups {
                 .await;
         }
         Ok(all)
+    }
+
+    /// Reports new backups to the managers, and returns whether all policies are current. A backup can take hours.
+    async fn confirm_all(&self, by: By, attempts: &[Attempt], all: &mut [Made]) -> bool {
+        let mut is_current = true;
+        for (attempt, made) in attempts.iter().zip(all) {
+            let mut record = attempt.record.clone();
+            if attempt.is_elsewhere(&record.destination) {
+                continue;
+            }
+            let known = std::mem::replace(&mut record.repository, made.repository.clone());
+            if by == By::Schedule && !known.is_empty() && known != made.repository {
+                made.retention_error = Some(format!(
+                    "{} has another repository than at the last backup: is it mounted?",
+                    record.destination
+                ));
+            }
+            record.backup = Some(made.backup.clone());
+            let confirmed = self
+                .confirm(&attempt.volume, &attempt.policy, &record)
+                .await;
+            is_current &= confirmed == Ok(true);
+            if let Some(why) = confirmed.err().filter(|_| !attempt.policy.keep.is_empty()) {
+                made.retention_error.get_or_insert(format!(
+                    "no old backup was removed, because the retention policy is not confirmed: {why}"
+                ));
+            }
+        }
+        is_current
     }
 
     /// If a before hook fails, no backup is made. The after hooks always run, as soon as the volumes are no longer read.
@@ -261,7 +312,7 @@ impl Backups {
                 replicas: attempt.replicas.clone(),
                 folder: source.path(number, volume),
                 ids: self.ids(),
-                repository: known.filter(|it| by == By::Schedule && !it.is_empty()),
+                repository: known.filter(|_| by == By::Schedule && attempt.expects_repository()),
                 snapshot: source.snapshot(),
                 image_size: image.map(|it| size(it).unwrap_or_default()),
                 is_manual: by == By::User,
@@ -286,7 +337,7 @@ impl Backups {
     }
 }
 
-fn made_of(outcome: Outcome) -> Result<Made> {
+pub(super) fn made_of(outcome: Outcome) -> Result<Made> {
     let Outcome::Made {
         backup,
         is_first,

@@ -1,7 +1,7 @@
 //! Selects the volumes of this host to back up, by their own labels and by the container labels that name them.
 //! Container labels take precedence, since a local volume's labels never change.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use skep_engine::{Engine, Filters, ListOptions};
 use skep_objects::api::events::Event;
@@ -16,6 +16,8 @@ pub(super) struct PolicyLabels {
     /// By the time at which a container was made, so that the newest comes last.
     containers: BTreeMap<(String, String), Vec<(String, Labels)>>,
     last_mounts: LastMounts,
+    /// The volumes whose last run the managers were asked for since a container last mounted them.
+    pub synchronized: BTreeSet<String>,
 }
 
 fn of_backups(labels: Option<Labels>) -> Labels {
@@ -30,6 +32,7 @@ impl PolicyLabels {
             volumes: BTreeMap::new(),
             containers: BTreeMap::new(),
             last_mounts,
+            synchronized: BTreeSet::new(),
         };
         if let Ok(list) = engine.volumes().list(&Filters::default()).await {
             let volumes = list.volumes.into_iter().flatten();
@@ -73,6 +76,7 @@ impl PolicyLabels {
         };
         let mounts = container.host_config.mounts.into_iter().flatten();
         let named = mounts.filter(|mount| mount.kind == "volume").map(|mount| {
+            self.synchronized.remove(&mount.source);
             let options = mount.volume_options.unwrap_or_default();
             (mount.source, of_backups(options.labels))
         });

@@ -132,6 +132,18 @@ impl Records {
         self.save(&all);
     }
 
+    /// Changes the record that `get` returns. A concurrent `set` is not lost.
+    pub(super) fn edit(&self, volume: &str, created: &str, change: impl FnOnce(&mut Record)) {
+        let mut all = self.all.lock();
+        let record = all.entry(volume.to_owned()).or_default();
+        if record.volume_created != created {
+            *record = Record::default();
+            created.clone_into(&mut record.volume_created);
+        }
+        change(record);
+        self.save(&all);
+    }
+
     pub(super) fn all(&self) -> BTreeMap<String, Record> {
         self.all.lock().clone()
     }

@@ -2,7 +2,7 @@
 //!
 //! Backups that failed, or were missed while the host was off, run as soon as possible.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use skep_engine::EngineError;
@@ -60,7 +60,7 @@ pub(super) async fn run(backups: Backups, stop: CancellationToken) {
         if std::mem::replace(&mut credentials_error, error) != credentials_error {
             backups.update_metrics();
         }
-        let due = backups.due(started, &busy).await;
+        let due = backups.due(started, &busy, &mut sources.synchronized).await;
         let now = OffsetDateTime::now_utc();
         let next = due.first().map(|(time, _)| *time);
         for (time, volume) in due {
@@ -68,7 +68,8 @@ pub(super) async fn run(backups: Backups, stop: CancellationToken) {
                 break;
             }
             busy.insert(volume.clone(), Instant::now());
-            running.spawn(backups.clone().run_due(volume, stop.clone()));
+            sources.synchronized.insert(volume.clone());
+            running.spawn(backups.clone().run_due(volume, started, stop.clone()));
         }
         let pause = match next {
             Some(next) => Duration::try_from(next - now).unwrap_or_default(),
@@ -151,20 +152,26 @@ impl Backups {
         self.update_metrics();
     }
 
-    /// Volumes with the times at which their backups are due, the next one first.
+    /// Volumes with the times at which their backups are due, the next one first. One that has just arrived is due for
+    /// a request to the managers.
     async fn due(
         &self,
         started: OffsetDateTime,
         busy: &BTreeMap<String, Instant>,
+        synchronized: &mut BTreeSet<String>,
     ) -> Vec<(OffsetDateTime, String)> {
         let policies = self.0.policies.lock().clone();
+        synchronized
+            .retain(|it| policies.contains_key(it) && !self.0.engine.volumes().is_closed(it));
         let mut due = Vec::new();
         for (volume, policy) in policies {
             // The node that writes to a replicated volume backs it up.
             if busy.contains_key(&volume) || self.0.engine.volumes().is_closed(&volume) {
                 continue;
             }
-            if let Ok(time) = self.next_run(&volume, &policy, started).await {
+            if !synchronized.contains(&volume) {
+                due.push((OffsetDateTime::UNIX_EPOCH, volume));
+            } else if let Ok(time) = self.next_run(&volume, &policy, started).await {
                 due.extend(time.map(|time| (time, volume)));
             }
         }
@@ -194,10 +201,42 @@ impl Backups {
         Ok(attempts.next(schedule, &name, OffsetDateTime::now_utc()))
     }
 
+    /// The current policy, if a backup is due also after the last run of another node.
+    async fn policy_if_due(&self, volume: &str, started: OffsetDateTime) -> Option<BackupPolicy> {
+        self.synchronize(volume).await;
+        let known = self.0.policies.lock().get(volume).cloned()?;
+        let next = self.next_run(volume, &known, started).await.ok()??;
+        if next > OffsetDateTime::now_utc() {
+            return None;
+        }
+        let (labels, config) = (self.labels_of(volume).await, self.0.host.config());
+        let current = BackupPolicy::read(&labels, config.backup_to.as_deref());
+        if current.as_ref().is_some_and(|it| it.due.is_some()) {
+            return current;
+        }
+        // Backups were turned off, or their labels are invalid. The volume must not stay due.
+        match current {
+            Some(invalid) => self.0.policies.lock().insert(volume.to_owned(), invalid),
+            None => self.0.policies.lock().remove(volume),
+        };
+        self.update_metrics();
+        None
+    }
+
     /// Makes a backup that is due, and returns the volume's name.
-    async fn run_due(self, volume: String, stop: CancellationToken) -> String {
-        let policy = self.0.policies.lock().get(&volume).cloned();
-        let Some(policy) = policy else { return volume };
+    async fn run_due(
+        self,
+        volume: String,
+        started: OffsetDateTime,
+        stop: CancellationToken,
+    ) -> String {
+        let policy = stop
+            .run_until_cancelled(self.policy_if_due(&volume, started))
+            .await;
+        let Some(policy) = policy.flatten() else {
+            self.0.waiting.lock().remove(&volume);
+            return volume;
+        };
         let target = self
             .target(Some(&volume), "", skep_restic::Credentials::default())
             .await;

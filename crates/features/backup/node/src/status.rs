@@ -5,7 +5,8 @@ use skep_objects::api::volume::Volume;
 use skep_restic::{Backup, Timestamp};
 use time::OffsetDateTime;
 
-use super::policy::{BackupPolicy, Labels};
+use super::policy::BackupPolicy;
+use super::records::Record;
 use super::{Backups, LastBackup, credentials};
 
 /// `Status.Backup` of a volume.
@@ -37,23 +38,28 @@ struct Status {
 impl Backups {
     /// Adds the backup status to a volume's description.
     pub async fn describe(&self, volume: &mut Volume) {
-        let policy = self.policy_of(volume);
-        let record = self.0.records.get(&volume.name, &volume.created_at);
+        let mut policy = self.policy_of(volume);
+        let mut record = self.0.records.get(&volume.name, &volume.created_at);
+        // Only the primary backs a replicated volume up. A former one has outdated containers and an outdated record.
+        let is_replica = self.0.engine.volumes().is_closed(&volume.name);
+        if is_replica {
+            let of_leader = &volume.status.clone().unwrap_or_default()["Backup"];
+            policy = self.own_policy(volume);
+            record = Record {
+                error: of_leader["Error"].as_str().map(str::to_owned),
+                backup: serde_json::from_value(of_leader["Last"].clone()).ok(),
+                ..Record::default()
+            };
+        }
         if policy.is_none() && record.begun.is_none() && record.hook_error.is_none() {
             return;
         }
         let policy = policy.unwrap_or_default();
         let now = OffsetDateTime::now_utc();
         let next = self.next_run(&volume.name, &policy, now).await;
-        // Only the primary backs a replicated volume up. The leader passes its error on.
-        let is_replica = self.0.engine.volumes().is_closed(&volume.name);
-        let error = match is_replica {
-            true => volume
-                .status
-                .as_ref()
-                .and_then(|it| Some(it["Backup"]["Error"].as_str()?.to_owned())),
-            false => record.problem().or_else(|| self.credentials_error(&policy)),
-        };
+        let error = record
+            .problem()
+            .or_else(|| self.credentials_error(&policy).filter(|_| !is_replica));
         let status = Status {
             error: policy.problem.or(error),
             to: match policy.destination.is_empty() {
@@ -92,18 +98,12 @@ impl Backups {
         if self.0.labels.lock().contains_key(&volume.name) {
             return self.0.policies.lock().get(&volume.name).cloned();
         }
-        let config = self.0.host.config();
-        BackupPolicy::read(volume.labels.as_ref()?, config.backup_to.as_deref())
+        self.own_policy(volume)
     }
 
-    /// The labels of a volume, with those of its containers' mounts once they have been read.
-    pub(super) async fn labels_of(&self, volume: &str) -> Labels {
-        let known = self.0.labels.lock().get(volume).cloned();
-        if let Some(known) = known {
-            return known;
-        }
-        let found = self.0.engine.volumes().inspect(volume).await;
-        found.ok().and_then(|it| it.labels).unwrap_or_default()
+    fn own_policy(&self, volume: &Volume) -> Option<BackupPolicy> {
+        let config = self.0.host.config();
+        BackupPolicy::read(volume.labels.as_ref()?, config.backup_to.as_deref())
     }
 
     /// Updates the metrics and the service's status, for all volumes that have backups, or should.

@@ -8,16 +8,34 @@ use std::path::{Path, PathBuf};
 
 use skep_image::Progress;
 use skep_objects::ids::new_hex_id;
-use skep_restic::{Backup, Choice, IdMap, Outcome, Task};
+use skep_restic::{Backup, Choice, IdMap, Outcome, Replicas, Retention, Task};
 use tokio_util::sync::CancellationToken;
 
-use super::{BackupFailure, Backups, Result, Target, process};
+use super::make::made_of;
+use super::{BackupFailure, Backups, Made, Result, Target, process};
 
 /// No volume can have this name.
 const NAME: &str = "_swarm";
 const FOLDER: &str = "swarm-backups";
 const FILE: &str = "swarm.bak";
 const KEY: &str = "key";
+
+/// The scheduled backups of one swarm. Like those of a replicated volume, they are one history across hosts. Manual
+/// backups are not in it, so its retention leaves them.
+#[derive(Debug, Clone, Copy)]
+pub struct SwarmHistory<'a> {
+    /// The swarm's id.
+    pub swarm: &'a str,
+    /// The id of the repository that was there the last time.
+    pub repository: Option<&'a str>,
+}
+
+impl SwarmHistory<'_> {
+    fn replicas(self) -> Replicas {
+        let (id, hosts) = (self.swarm.to_owned(), Vec::new());
+        Replicas { id, hosts }
+    }
+}
 
 /// Dropping it removes it.
 struct Folder(PathBuf);
@@ -43,7 +61,13 @@ impl Backups {
     ///
     /// # Errors
     /// The repository cannot be written to.
-    pub async fn store_swarm(&self, file: &[u8], key: &str, target: Target) -> Result<Backup> {
+    pub async fn store_swarm(
+        &self,
+        file: &[u8],
+        key: &str,
+        target: Target,
+        history: Option<SwarmHistory<'_>>,
+    ) -> Result<Made> {
         let folder = self.private_folder()?;
         let written = tokio::fs::write(folder.0.join(FILE), file).await;
         let written = written.and(tokio::fs::write(folder.0.join(KEY), key).await);
@@ -51,22 +75,44 @@ impl Backups {
         let task = Task::Backup {
             volume: NAME.to_owned(),
             local_id: NAME.to_owned(),
-            replicas: None,
+            replicas: history.map(SwarmHistory::replicas),
             folder: folder.0.clone(),
             ids: IdMap::default(),
-            repository: None,
+            repository: history.and_then(|it| it.repository).map(str::to_owned),
             snapshot: None,
             image_size: None,
-            is_manual: true,
+            is_manual: history.is_none(),
         };
-        match self.run_quietly(target, task).await? {
-            Outcome::Made {
-                backup,
-                missing: None,
-                ..
-            } => Ok(backup),
-            _ => Err(BackupFailure::Broken),
-        }
+        let made = made_of(self.run_quietly(target, task).await?)?;
+        made.missing
+            .is_none()
+            .then_some(made)
+            .ok_or(BackupFailure::Broken)
+    }
+
+    /// Applies a retention policy after the backup with the id `made`. `earlier` is [`Made::earlier`].
+    ///
+    /// # Errors
+    /// The policy is invalid, or the repository cannot be written to.
+    pub async fn forget_swarm(
+        &self,
+        target: Target,
+        history: SwarmHistory<'_>,
+        made: String,
+        earlier: Vec<String>,
+        keep: &str,
+    ) -> Result<()> {
+        let task = Task::Forget {
+            made,
+            earlier,
+            keep: keep.to_owned(),
+            retention: Retention {
+                replicas: Some(history.replicas()),
+                ..Retention::default()
+            },
+            prune: true,
+        };
+        self.run_quietly(target, task).await.map(drop)
     }
 
     /// The file and key of the swarm backup with this id, or else of the newest, whichever manager made it.

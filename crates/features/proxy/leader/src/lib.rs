@@ -33,6 +33,7 @@ mod leaf;
 mod listing;
 mod older_managers;
 mod private_ca;
+mod references;
 mod removed_traefik;
 mod renewal_info;
 mod report;

@@ -3,7 +3,7 @@
 use skep_async_trait::async_trait;
 use skep_manager::support::LeaderPart;
 use skep_manager::support::{AuthPorts, readers};
-use skep_manager::{LeaderService, Sessions, Term};
+use skep_manager::{LeaderService, Reference, Sessions, Term};
 use skep_objects::problems::{Problem, Subject};
 use skep_objects::swarmkit::{Service, Task};
 use skep_rpc::skep_v1::certificates_server::CertificatesServer;
@@ -65,6 +65,10 @@ impl LeaderService for ProxyLeader {
     async fn run(&self, term: &Term, status: &StatusHandle) -> Result<(), ServiceError> {
         certify::run(term.store.clone(), self.0.get()?, status, term.stop.clone()).await;
         Ok(())
+    }
+
+    fn references(&self, view: &View) -> Vec<Reference> {
+        crate::references::all(view)
     }
 
     fn on_service_removal(&self, tx: &mut Tx, service: &Service) -> Result<(), TxError> {

@@ -144,13 +144,15 @@ pub fn check_options(labels: &Labels, container: &Labels) -> Result<(), String> 
 /// The secrets that the routes of a service may need.
 #[must_use]
 pub fn secret_names(service: &ServiceInfo) -> Vec<String> {
-    let named = [AUTH, CLIENT_CA]
+    let named = secrets_of_labels(service).flatten();
+    named.chain(service.secrets.values().cloned()).collect()
+}
+
+/// For each label that names a secret, the names that it may mean. The first one that exists is used.
+pub fn secrets_of_labels(service: &ServiceInfo) -> impl Iterator<Item = [String; 2]> {
+    [AUTH, CLIENT_CA]
         .into_iter()
-        .filter_map(|label| service.labels.get(label));
-    named
-        .flat_map(|name| spellings(service, name.trim()))
-        .chain(service.secrets.values().cloned())
-        .collect()
+        .filter_map(|label| Some(spellings(service, service.labels.get(label)?.trim())))
 }
 
 /// The stack's own secret goes first.

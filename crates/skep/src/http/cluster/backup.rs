@@ -22,7 +22,8 @@ pub async fn make(call: Call) -> Result<Response> {
         let target = backups::target(&call, None, repository).await?;
         let key = skep_rpc::Kek::generate().to_string();
         let (file, _) = call.api.swarm.backup(&key).await?;
-        return call::ok(&call.api.backups.store_swarm(&file, &key, target).await?);
+        let stored = call.api.backups.store_swarm(&file, &key, target, None);
+        return call::ok(&stored.await?.backup);
     }
     let (file, key) = call.api.swarm.backup(call.header(KEY_HEADER)).await?;
     let file = Bytes::from(file);

@@ -22,6 +22,7 @@ pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
                 skep_node::tls_info(&cluster),
             ))
         }
+        ("GET", ["swarm", "references"]) => call::ok(&node.references()?),
         ("POST", ["swarm", "init"]) => {
             let request: InitRequest = call.json().await?;
             audit::describe(&call.request, "created a swarm".to_owned());

@@ -15,6 +15,7 @@ use skep_store::{StoreObject, Tx, TxError, View};
 use super::{
     error::ControlError, filter::name_filter, in_use::refuse_used, validate::validate_object_name,
 };
+use crate::service::LeaderServices;
 
 /// Content must be smaller than this many bytes.
 const MAX_CONFIG_BYTES: usize = 1000 * 1024;
@@ -106,10 +107,19 @@ pub fn update(tx: &mut Tx, request: UpdateConfigRequest) -> Answer<UpdateConfigR
     })
 }
 
-/// Removes a config, unless a service refers to it.
-pub fn remove(tx: &mut Tx, request: &RemoveConfigRequest) -> Answer<RemoveConfigResponse> {
+/// Removes a config, unless something refers to it.
+pub fn remove(
+    tx: &mut Tx,
+    features: &LeaderServices,
+    request: &RemoveConfigRequest,
+) -> Answer<RemoveConfigResponse> {
     let config = find(tx, &request.config_id)?.clone();
-    refuse_used("config", config.name(), tx.services_by_config(&config.id))?;
+    refuse_used(
+        "config",
+        (&config.id, config.name()),
+        tx.services_by_config(&config.id),
+        &features.references(tx),
+    )?;
     tx.remove_config(&config.id)?;
     Ok(RemoveConfigResponse {})
 }

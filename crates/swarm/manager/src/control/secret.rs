@@ -7,7 +7,7 @@ use skep_objects::{
     swarmkit::{
         CreateSecretRequest, CreateSecretResponse, GetSecretRequest, GetSecretResponse,
         ListSecretsRequest, ListSecretsResponse, RemoveSecretRequest, RemoveSecretResponse, Secret,
-        SecretSpec, UpdateSecretRequest, UpdateSecretResponse, Volume,
+        SecretSpec, UpdateSecretRequest, UpdateSecretResponse,
     },
 };
 use skep_store::{StoreObject, Tx, TxError, View};
@@ -17,6 +17,7 @@ use crate::registries::REGISTRY_LABEL;
 use super::{
     error::ControlError, filter::name_filter, in_use::refuse_used, validate::validate_object_name,
 };
+use crate::service::LeaderServices;
 
 /// Content must be smaller than this many bytes.
 const MAX_SECRET_BYTES: usize = 500 * 1024;
@@ -113,29 +114,21 @@ pub fn update(tx: &mut Tx, request: UpdateSecretRequest) -> Answer<UpdateSecretR
     })
 }
 
-/// Removes a secret, unless a service refers to it.
-pub fn remove(tx: &mut Tx, request: &RemoveSecretRequest) -> Answer<RemoveSecretResponse> {
+/// Removes a secret, unless something refers to it.
+pub fn remove(
+    tx: &mut Tx,
+    features: &LeaderServices,
+    request: &RemoveSecretRequest,
+) -> Answer<RemoveSecretResponse> {
     let secret = find(tx, &request.secret_id)?.clone();
-    refuse_used("secret", secret.name(), tx.services_by_secret(&secret.id))?;
-    refuse_used_by_volumes(tx, &secret)?;
+    refuse_used(
+        "secret",
+        (&secret.id, secret.name()),
+        tx.services_by_secret(&secret.id),
+        &features.references(tx),
+    )?;
     tx.remove_secret(&secret.id)?;
     Ok(RemoveSecretResponse {})
-}
-
-/// A driver needs a volume's secrets until the volume is deleted.
-fn refuse_used_by_volumes(view: &View, secret: &Secret) -> Answer<()> {
-    let has = |volume: &Volume| {
-        let mut wanted = volume.spec.iter().flat_map(|spec| &spec.secrets);
-        wanted.any(|wanted| wanted.secret == secret.id || wanted.secret == secret.name())
-    };
-    match view.volumes().find(|volume| has(volume)) {
-        Some(volume) => Err(ControlError::Invalid(format!(
-            "secret '{}' is in use by the cluster volume {}",
-            secret.name(),
-            volume.name()
-        ))),
-        None => Ok(()),
-    }
 }
 
 fn validate(spec: &SecretSpec) -> Answer<()> {

@@ -236,7 +236,7 @@ control_api! {
     create_secret(CreateSecretRequest) -> CreateSecretResponse =
         |s, asked| s.write(|tx| secret::create(tx, asked)).await;
     remove_secret(RemoveSecretRequest) -> RemoveSecretResponse =
-        |s, asked| s.write(|tx| secret::remove(tx, &asked)).await;
+        |s, asked| s.write(|tx| secret::remove(tx, &s.services, &asked)).await;
 
     get_config(GetConfigRequest) -> GetConfigResponse =
         |s, asked| answer(config::get(&s.store.get()?.view(), &asked));
@@ -247,7 +247,7 @@ control_api! {
     create_config(CreateConfigRequest) -> CreateConfigResponse =
         |s, asked| s.write(|tx| config::create(tx, asked)).await;
     remove_config(RemoveConfigRequest) -> RemoveConfigResponse =
-        |s, asked| s.write(|tx| config::remove(tx, &asked)).await;
+        |s, asked| s.write(|tx| config::remove(tx, &s.services, &asked)).await;
 
     get_extension(GetExtensionRequest) -> GetExtensionResponse =
         |s, asked| answer(extension::get(&s.store.get()?.view(), &asked));

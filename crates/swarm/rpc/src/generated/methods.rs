@@ -65,6 +65,7 @@ const METHODS: &[Method] = &[
     Method { service: "docker.swarmkit.v1.ResourceAllocator", name: "DetachNetwork", allowed: AllowedCallers::Members, forwarding: Forwarding::Always, streams_in: false },
     Method { service: "docker.swarmkit.v1.Watch", name: "Watch", allowed: AllowedCallers::Managers, forwarding: Forwarding::Never, streams_in: false },
     Method { service: "skep.v1.BackupSecrets", name: "Get", allowed: AllowedCallers::Members, forwarding: Forwarding::Always, streams_in: false },
+    Method { service: "skep.v1.BackupStates", name: "Exchange", allowed: AllowedCallers::Members, forwarding: Forwarding::Always, streams_in: false },
     Method { service: "skep.v1.Certificates", name: "Execute", allowed: AllowedCallers::Managers, forwarding: Forwarding::Always, streams_in: false },
     Method { service: "skep.v1.Copies", name: "Tell", allowed: AllowedCallers::Members, forwarding: Forwarding::Always, streams_in: false },
     Method { service: "skep.v1.Copies", name: "Watch", allowed: AllowedCallers::Members, forwarding: Forwarding::Always, streams_in: false },

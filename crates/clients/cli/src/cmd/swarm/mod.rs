@@ -27,6 +27,10 @@ const SPEC_FLAGS: &str = "
 --acme-profile string
 --acme-server string
 --autolock
+--backup string
+--backup-keep string
+--backup-secret string
+--backup-to string
 --cert-expiry duration=2160h0m0s
 --dispatcher-heartbeat duration=5s
 --external-ca external-ca

@@ -1,0 +1,116 @@
+//! Gives nodes the swarm secrets that their volume backups need. No container gets them.
+
+use std::collections::BTreeMap;
+
+use skep_lease::replica_set::mounts;
+use skep_lease::{ReplicaSet, VolumeRecord as _};
+use skep_manager::Reference;
+use skep_manager::support::newest_secret;
+use skep_manager::volumes::replicated::volume_mounts;
+use skep_objects::BACKUP_SECRET_LABEL;
+use skep_objects::labels::STACK;
+use skep_objects::problems::{Level, Problem, Subject};
+use skep_objects::swarmkit::NodeRole;
+use skep_store::{StoreObject as _, View};
+use tonic::Status;
+
+/// The secrets that mounts and volumes name. `stack rm` removes a stack's secrets and leaves its volumes, so a volume
+/// does not count as a user of a secret of its own stack.
+pub(super) fn references(view: &View) -> Vec<Reference> {
+    let named = |labels: &BTreeMap<String, String>| {
+        newest_secret(view, labels.get(BACKUP_SECRET_LABEL)?.trim())
+    };
+    let of_services = view.services().flat_map(|service| {
+        let secrets =
+            volume_mounts(service).filter_map(|it| named(&it.volume_options.as_ref()?.labels));
+        secrets.map(|it| {
+            Reference::new(
+                &it.id,
+                Subject::new("services", &service.id, service.name()),
+            )
+        })
+    });
+    let of_volumes = view.volumes().filter_map(|volume| {
+        let labels = &volume.spec.as_ref()?.annotations.as_ref()?.labels;
+        let secret = named(labels).filter(|_| !volume.pending_delete)?;
+        let stack = secret
+            .spec
+            .as_ref()?
+            .annotations
+            .as_ref()?
+            .labels
+            .get(STACK);
+        let user = Subject::new("volumes", &volume.id, volume.name());
+        (stack.is_none() || stack != labels.get(STACK)).then(|| Reference::new(&secret.id, user))
+    });
+    of_services.chain(of_volumes).collect()
+}
+
+/// A node finds that a secret is missing only when a backup is due.
+pub(super) fn problems(view: &View) -> Vec<Problem> {
+    let mut wanted = wanted_secrets(view);
+    wanted.retain(|_, name| newest_secret(view, name).is_none());
+    let problem = |(volume, secret): (&str, &str)| Problem {
+        level: Level::Bad,
+        check: "volumes".to_owned(),
+        text: format!("The volume {volume} cannot be backed up"),
+        why: format!(
+            "the swarm has no secret {secret}, which its label {BACKUP_SECRET_LABEL} names"
+        ),
+        advice: format!("create it: `docker secret create {secret} FILE`"),
+        about: vec![Subject::new("volumes", volume, volume)],
+        ..Problem::default()
+    };
+    wanted.into_iter().map(problem).collect()
+}
+
+/// The names of secrets, by volume. A mount's label overrides the volume's.
+fn wanted_secrets(view: &View) -> BTreeMap<&str, &str> {
+    let volumes = view
+        .volumes()
+        .filter_map(|it| it.spec.as_ref()?.annotations.as_ref());
+    let mounted = view.services().flat_map(|it| volume_mounts(it));
+    let mounted = mounted.filter_map(|it| Some((&it.source, &it.volume_options.as_ref()?.labels)));
+    let all = volumes.map(|it| (&it.name, &it.labels)).chain(mounted);
+    all.filter_map(|(volume, labels)| {
+        Some((volume.as_str(), labels.get(BACKUP_SECRET_LABEL)?.trim()))
+    })
+    .filter(|(_, secret)| !secret.is_empty())
+    .collect()
+}
+
+/// The content of the newest version.
+pub(super) fn content(view: &View, name: &str) -> Result<Vec<u8>, Status> {
+    match newest_secret(view, name).and_then(|it| it.spec.as_ref()) {
+        None => Err(Status::not_found("the swarm has no such secret")),
+        Some(spec) if spec.driver.is_some() => Err(Status::invalid_argument(
+            "it comes from a plugin, which provides it to tasks only",
+        )),
+        Some(spec) => Ok(spec.data.to_vec()),
+    }
+}
+
+/// Only labels that were set through a manager count. Managers have all secrets anyway.
+pub(super) fn is_granted(view: &View, node: &str, secret: &str) -> bool {
+    let names_it = |labels: &BTreeMap<String, String>| {
+        (labels.get(BACKUP_SECRET_LABEL)).is_some_and(|it| it.trim() == secret)
+    };
+    let is_manager = view
+        .node(node)
+        .is_some_and(|it| it.role() == NodeRole::Manager);
+    // The current policy applies before the task is replaced.
+    let services = view
+        .tasks_by_node(node)
+        .filter_map(|it| view.service(&it.service_id));
+    let tasks = view.tasks_by_node(node);
+    let mut mounted = tasks
+        .flat_map(|task| mounts(task.spec.as_deref()))
+        .chain(services.flat_map(|it| volume_mounts(it)))
+        .filter_map(|mount| mount.volume_options.as_ref());
+    let is_replica = view.volumes().any(|volume| {
+        let annotations = volume.spec.as_ref().and_then(|it| it.annotations.as_ref());
+        annotations.is_some_and(|it| names_it(&it.labels))
+            && ReplicaSet::of(volume).is_ok_and(|it| it.is_some_and(|it| it.has(node)))
+    });
+    is_manager || is_replica || mounted.any(|it| names_it(&it.labels))
+}
