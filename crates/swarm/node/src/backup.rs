@@ -33,7 +33,7 @@ const FINAL: [Code; 4] = [
 impl SwarmNode {
     /// The content of a secret that a volume of this node names for its backups, or why there is none.
     pub async fn backup_secret(&self, name: &str) -> Result<Vec<u8>, String> {
-        let ask = |channel| {
+        let ask = |channel: Channel| {
             let name = name.to_owned();
             async move { BackupSecretsClient::new(channel).get(name).await }
         };
@@ -46,7 +46,7 @@ impl SwarmNode {
 
     /// Sends the leader a report on a volume's backups, and returns their state. `None` if this node is in no swarm.
     pub async fn backup_state(&self, report: &[u8]) -> Option<Result<Vec<u8>, Status>> {
-        let ask = |channel| {
+        let ask = |channel: Channel| {
             let report = report.to_vec();
             async move { BackupStatesClient::new(channel).exchange(report).await }
         };

@@ -23,7 +23,7 @@ pub(super) fn references(view: &View) -> Vec<Reference> {
     let of_services = view.services().flat_map(|service| {
         let secrets =
             volume_mounts(service).filter_map(|it| named(&it.volume_options.as_ref()?.labels));
-        secrets.map(|it| {
+        secrets.map(move |it| {
             Reference::new(
                 &it.id,
                 Subject::new("services", &service.id, service.name()),
