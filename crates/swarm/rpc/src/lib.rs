@@ -9,13 +9,14 @@
 //! - `client`: channels to managers. [`Remotes`] selects a manager, and [`Backoff`] the delay
 //!   between tries.
 //! - `control_socket`: what a dockerd manager can be asked on its own host.
-//! - `node_link`: connections between any two nodes, for images.
+//! - `node_link`, `blocking_link`: connections between any two nodes, for images and volumes.
 //! - `bootstrap`: the first certificate and its renewal.
 //!
 //! Invariant: the identity of a caller comes from a verified certificate, or from a manager that
 //! has verified it. What the caller claims does not count.
 
 mod authorize;
+mod blocking_link;
 mod bootstrap;
 mod cfssl;
 mod client;
@@ -33,6 +34,7 @@ pub mod socket;
 mod status;
 
 pub use authorize::{AuthorizeLayer, Caller, ClusterTrust, caller_of};
+pub use blocking_link::BlockingLink;
 pub use bootstrap::{
     BootstrapError, IssuedCertificate, fetch_root, fetch_unlock_key, refresh_root,
     renew_certificate, request_certificate,
@@ -51,10 +53,7 @@ pub use identity::{
     NodeKey, RootBundle, RootDigest, RootError, ServerCertificate, SigningRoot, TokenError,
 };
 pub use known_nodes::{node_of, optional_node_verifier};
-pub use node_link::{
-    NodeStream, ReplicationStream, accept_node, allow_stalls, connect_for_replication,
-    is_for_replication, node_client_config,
-};
+pub use node_link::{NodeProtocol, NodeStream, accept_node, node_client_config};
 pub use peer::Peer;
 pub use remotes::Remotes;
 pub use server::{Listener, LocalDialer, MAX_MESSAGE_BYTES, ServerIo};

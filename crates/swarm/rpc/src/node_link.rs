@@ -1,5 +1,5 @@
 //! TLS between any two nodes, for traffic other than gRPC: HTTP/1.1 to the port on which nodes share images,
-//! and volume replication on the same port. Each end identifies the other by its certificate.
+//! and the replication and moves of volumes on the same port. Each end identifies the other by its certificate.
 
 use std::io;
 use std::net::SocketAddr;
@@ -15,12 +15,41 @@ use crate::identity::NodeIdentity;
 use crate::peer::PeerCertificate;
 use crate::socket;
 
-const HTTP_ALPN: &[u8] = b"http/1.1";
-const COPIES_ALPN: &[u8] = b"skep-copies/1";
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A connection that another node has opened.
 pub type NodeStream = TlsStream<TcpStream>;
+
+/// What a connection is for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum NodeProtocol {
+    /// Images, by the distribution API.
+    Http,
+    /// Leases and blocks of replicated volumes.
+    Replication,
+    /// The files of a local volume.
+    Move,
+}
+
+impl NodeProtocol {
+    const ALL: [Self; 3] = [Self::Http, Self::Replication, Self::Move];
+
+    fn alpn(self) -> &'static [u8] {
+        match self {
+            Self::Http => b"http/1.1",
+            Self::Replication => b"skep-copies/1",
+            Self::Move => b"skep-move/1",
+        }
+    }
+
+    /// The one that the other node has chosen.
+    #[must_use]
+    pub fn of(stream: &NodeStream) -> Self {
+        let chosen = stream.get_ref().1.alpn_protocol();
+        let known = Self::ALL.into_iter().find(|it| Some(it.alpn()) == chosen);
+        known.unwrap_or(Self::Http)
+    }
+}
 
 /// Accepts a connection from another node of this swarm. Returns that node's id.
 ///
@@ -32,7 +61,7 @@ pub async fn accept_node(
 ) -> io::Result<(NodeStream, String)> {
     socket::tune(&stream)?;
     let mut config = ServerConfig::clone(&identity.current().server_config());
-    config.alpn_protocols = vec![HTTP_ALPN.to_vec(), COPIES_ALPN.to_vec()];
+    config.alpn_protocols = NodeProtocol::ALL.map(|it| it.alpn().to_vec()).into();
     let acceptor = TlsAcceptor::from(Arc::new(config));
     let accepted = tokio::time::timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await;
     let stream = accepted.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
@@ -50,30 +79,19 @@ pub async fn accept_node(
 /// The settings for HTTP connections to other nodes. The server name to connect to is the node's id.
 pub fn node_client_config(identity: &NodeIdentity) -> ClientConfig {
     let mut config = ClientConfig::clone(&identity.current().client_config());
-    config.alpn_protocols = vec![HTTP_ALPN.to_vec()];
+    config.alpn_protocols = vec![NodeProtocol::Http.alpn().to_vec()];
     config
 }
 
-/// A connection between two nodes for volume replication.
-pub type ReplicationStream = tokio_rustls::TlsStream<TcpStream>;
-
-/// Whether the node connected for volume replication.
-#[must_use]
-pub fn is_for_replication(stream: &NodeStream) -> bool {
-    stream.get_ref().1.alpn_protocol() == Some(COPIES_ALPN)
-}
-
-/// Connects to a node for volume replication.
-///
-/// # Errors
-/// It does not answer in time, or is another one.
-pub async fn connect_for_replication(
+/// Connects to the node with this id.
+pub(crate) async fn connect_node(
     addr: SocketAddr,
     node: &str,
+    protocol: NodeProtocol,
     identity: &NodeIdentity,
-) -> io::Result<ReplicationStream> {
+) -> io::Result<tokio_rustls::TlsStream<TcpStream>> {
     let mut config = ClientConfig::clone(&identity.current().client_config());
-    config.alpn_protocols = vec![COPIES_ALPN.to_vec()];
+    config.alpn_protocols = vec![protocol.alpn().to_vec()];
     let name = ServerName::try_from(node.to_owned()).map_err(io::Error::other)?;
     let connect = async {
         let stream = TcpStream::connect(addr).await?;
@@ -83,12 +101,4 @@ pub async fn connect_for_replication(
     };
     let connected = tokio::time::timeout(HANDSHAKE_TIMEOUT, connect).await;
     Ok(connected.map_err(|_| io::ErrorKind::TimedOut)??.into())
-}
-
-/// Lets the peer stop reading for this long: a busy disk must not look like a broken link.
-///
-/// # Errors
-/// The connection has ended.
-pub fn allow_stalls(stream: &ReplicationStream, longest: Duration) -> io::Result<()> {
-    socket2::SockRef::from(stream.get_ref().0).set_tcp_user_timeout(Some(longest))
 }

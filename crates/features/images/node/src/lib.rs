@@ -19,7 +19,7 @@ use skep_agent::{ManagerSession, NodePort, NodeService, ServiceContext};
 use skep_async_trait::async_trait;
 use skep_image::Images;
 use skep_registry::Registry;
-use skep_rpc::{NodeIdentity, NodeStream};
+use skep_rpc::{NodeIdentity, NodeProtocol, NodeStream};
 use skep_supervisor::StatusHandle;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
@@ -76,7 +76,7 @@ impl NodeService for ImageExchange {
     }
 
     fn accepts(&self, stream: &NodeStream) -> bool {
-        !skep_rpc::is_for_replication(stream)
+        NodeProtocol::of(stream) == NodeProtocol::Http
     }
 
     async fn serve(self: Arc<Self>, stream: NodeStream, node: String) {

@@ -7,13 +7,14 @@ use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use skep_lease::{Message, RENEW_INTERVAL, Request, STANDBY_TIMEOUT};
+use skep_rpc::BlockingLink;
 use skep_runtime::image_disk::watchdog;
 use tracing::{debug, error};
 
 use super::disk_probe::{self, PROBE_PERIOD};
 use super::group::Group;
 use super::volume::Volume;
-use super::wire::{Answer, Call, Wire};
+use super::wire::{self, Answer, Call, Caller as _};
 
 const TICK: Duration = Duration::from_millis(100);
 /// A grant that takes longer is worth next to nothing.
@@ -172,14 +173,14 @@ pub(super) fn report_disk_failure(volume: &Volume) {
 
 /// Requests grants, over a connection that no transfer of blocks holds up.
 fn ask_all(volume: &Volume, asks: &mpsc::Receiver<Ask>) {
-    let mut known: Option<(String, Wire)> = None;
+    let mut known: Option<(String, BlockingLink)> = None;
     while let Ok(ask) = asks.recv() {
         let ask = asks.try_iter().last().unwrap_or(ask);
         let wire = known.take().filter(|(node, _)| *node == ask.to);
         let asked = || {
             let mut wire = match wire {
                 Some((_, wire)) => wire,
-                None => Wire::connect(volume, &ask.to, volume.stop.clone())?,
+                None => wire::connect(volume, &ask.to, volume.stop.clone())?,
             };
             wire.timeout = ASK_TIMEOUT;
             let answer = wire.call(&Call::Grant {

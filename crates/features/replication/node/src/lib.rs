@@ -45,6 +45,7 @@ use std::time::Duration;
 use skep_agent::{ManagerSession, NodeService, ServiceContext};
 use skep_async_trait::async_trait;
 use skep_lease::messages::Assignments;
+use skep_rpc::BlockingLink;
 use skep_rpc::{NodeStream, ReplicationStream};
 use skep_supervisor::StatusHandle;
 use tokio::sync::oneshot;
@@ -55,7 +56,6 @@ use tracing::{error, warn};
 use self::context::Context;
 use self::sender::Senders;
 use self::volume::{AllVolumes, Record, Volume};
-use self::wire::Wire;
 
 /// How long a stopping daemon waits for its last changes to be replicated, and for the managers to learn of its shutdown.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -88,7 +88,7 @@ impl NodeService for ReplicationNode {
     }
 
     fn accepts(&self, stream: &NodeStream) -> bool {
-        skep_rpc::is_for_replication(stream)
+        skep_rpc::NodeProtocol::of(stream) == skep_rpc::NodeProtocol::Replication
     }
 
     async fn serve(self: Arc<Self>, stream: NodeStream, node: String) {
@@ -195,7 +195,11 @@ impl ReplicationNode {
 
     /// Serves another node until it disconnects.
     async fn receive(&self, stream: ReplicationStream, node: String) {
-        let wire = Wire::new(stream, &self.context, self.context.stop.clone());
+        let wire = BlockingLink::new(
+            stream,
+            self.context.runtime.clone(),
+            self.context.stop.clone(),
+        );
         let (done, ended) = oneshot::channel::<()>();
         let all = self.all.clone();
         let serving = self.context.spawn("volume receiver", move || {

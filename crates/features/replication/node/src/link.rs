@@ -8,12 +8,13 @@ use rustix::io::Errno;
 use skep_blocks::scrub::{self, Findings};
 use skep_blocks::send::Live as _;
 use skep_blocks::{BLOCK, Base, GroupSnapshot, ImageReader, Parcel, Ranges, Snapshot, hashes};
+use skep_rpc::BlockingLink;
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
 use super::original::Follower;
 use super::volume::Volume;
-use super::wire::{Answer, Call, IMAGE_TIMEOUT, STALL_TIMEOUT, Wire, out_of_turn};
+use super::wire::{self, Answer, Call, Caller as _, IMAGE_TIMEOUT, STALL_TIMEOUT, out_of_turn};
 
 /// Snapshot times that were sent and not confirmed. Beyond this limit, the oldest are dropped.
 const MOST_KNOWN: usize = 16;
@@ -24,7 +25,7 @@ pub(super) struct Link {
     pub follower: Follower,
     pub stop: CancellationToken,
     /// The connection of the last round, if that succeeded.
-    pub wire: Option<Wire>,
+    pub wire: Option<BlockingLink>,
     /// A replica at one of these snapshots lacks only `missing`, and what the follower has noted.
     known: Vec<u64>,
     pub missing: Ranges,
@@ -36,7 +37,7 @@ pub(super) struct Link {
 
 /// A round that has begun.
 pub(super) struct OpenRound {
-    pub wire: Wire,
+    pub wire: BlockingLink,
     pub image: ImageReader,
     pub base: Base,
     pub epoch: u64,
@@ -104,7 +105,7 @@ impl Link {
 
     /// Asks the other node what it has.
     pub fn open(&mut self) -> io::Result<OpenRound> {
-        let connect = || Wire::connect(&self.volume, &self.node, self.stop.clone());
+        let connect = || wire::connect(&self.volume, &self.node, self.stop.clone());
         let mut wire = self.wire.take().map_or_else(connect, Ok)?;
         wire.timeout = STALL_TIMEOUT;
         let volume = self.volume.id.clone();
@@ -128,7 +129,7 @@ impl Link {
     /// Determines how the other node's replica relates to this image, and adjusts `missing`.
     fn base(
         &mut self,
-        wire: &mut Wire,
+        wire: &mut BlockingLink,
         theirs: Option<Snapshot>,
         image: &mut ImageReader,
     ) -> io::Result<Base> {
@@ -150,7 +151,7 @@ impl Link {
             return Ok(Base::Nothing);
         }
         self.has_read = true;
-        wire.say(&Call::Compare)?;
+        wire.send(&Call::Compare)?;
         let (own, size) = (hashes::of(image)?, self.follower.original.size);
         let length = match wire.call(&Call::Hashes)? {
             Answer::Hashes(length) if length <= hashes::most_bytes(size) => length,
@@ -206,7 +207,7 @@ impl Link {
         let mut wire = self.wire.take().ok_or(io::ErrorKind::NotConnected)?;
         wire.timeout = STALL_TIMEOUT;
         let volume = self.volume.id.clone();
-        wire.say(&Call::Scrub { volume, offset })?;
+        wire.send(&Call::Scrub { volume, offset })?;
         let original = &self.follower.original;
         let chunks = scrub::chunks(offset, original.size);
         let own = scrub::checksums(&mut ImageReader::open(&original.image)?, &chunks);
@@ -230,7 +231,7 @@ impl Link {
     }
 
     /// Waits until the other node says that its replica is at this snapshot.
-    pub fn await_snapshot(&mut self, mut wire: Wire, at: u64) -> io::Result<()> {
+    pub fn await_snapshot(&mut self, mut wire: BlockingLink, at: u64) -> io::Result<()> {
         match wire.answer()? {
             Answer::Has(Some(snapshot)) if snapshot.at == at => self.known = vec![at],
             _ => return Err(out_of_turn()),

@@ -4,32 +4,33 @@ use std::io::{self, ErrorKind, Write as _};
 use std::sync::Arc;
 
 use skep_blocks::{Base, ImageReader, Parcel, ReplicaError, ReplicaImage, Snapshot, hashes, scrub};
+use skep_rpc::BlockingLink;
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
 use super::lease;
 use super::volume::{AllVolumes, Volume};
-use super::wire::{Answer, Call, IMAGE_TIMEOUT, STALL_TIMEOUT, Wire, out_of_turn};
+use super::wire::{Answer, Call, IMAGE_TIMEOUT, STALL_TIMEOUT, out_of_turn};
 
 const NOT_HERE: &str = "the node does not expect a replica from this node";
 
 /// Answers one connection of `node`, until it ends or something is refused.
-pub(super) fn serve(mut wire: Wire, node: &str, all: &AllVolumes) {
+pub(super) fn serve(mut wire: BlockingLink, node: &str, all: &AllVolumes) {
     let stop = wire.stop.clone();
     let error = loop {
         let answer = answer(&mut wire, node, all);
         wire.stop = stop.clone();
-        if let Err(error) = answer.and_then(|answer| wire.say(&answer)) {
+        if let Err(error) = answer.and_then(|answer| wire.send(&answer)) {
             break error;
         }
         wire.timeout = IMAGE_TIMEOUT;
     };
     debug!(node.id = %node, %error, "replication connection closed");
     wire.timeout = STALL_TIMEOUT;
-    let _ = wire.say(&Answer::Refused(error.to_string()));
+    let _ = wire.send(&Answer::Refused(error.to_string()));
 }
 
-fn answer(wire: &mut Wire, node: &str, all: &AllVolumes) -> io::Result<Answer> {
+fn answer(wire: &mut BlockingLink, node: &str, all: &AllVolumes) -> io::Result<Answer> {
     // Only the nodes that the managers assign to a volume may access it.
     let find = |id: &str| {
         let volume = all.lock().get(id).cloned();
@@ -38,7 +39,7 @@ fn answer(wire: &mut Wire, node: &str, all: &AllVolumes) -> io::Result<Answer> {
             .filter(is_member)
             .ok_or_else(|| io::Error::other(NOT_HERE))
     };
-    match wire.hear()? {
+    match wire.receive()? {
         Call::Grant {
             volume,
             epoch,
@@ -89,17 +90,17 @@ fn admit(volume: &Volume, node: &str) -> io::Result<CancellationToken> {
     Ok(round.clone())
 }
 
-fn round(volume: &Volume, wire: &mut Wire) -> io::Result<Snapshot> {
+fn round(volume: &Volume, wire: &mut BlockingLink) -> io::Result<Snapshot> {
     let replica = open(volume).map_err(|error| refuse(volume, error.to_string()))?;
-    wire.say(&Answer::Has(replica.snapshot()))?;
+    wire.send(&Answer::Has(replica.snapshot()))?;
     wire.timeout = IMAGE_TIMEOUT;
     let mut own = None;
     let snapshot = loop {
-        match wire.hear()? {
+        match wire.receive()? {
             Call::Compare => own = Some(hashes::of(&mut ImageReader::open(&replica.image())?)?),
             Call::Hashes => {
                 let own = own.take().ok_or_else(out_of_turn)?;
-                wire.say(&Answer::Hashes(own.len() as u64))?;
+                wire.send(&Answer::Hashes(own.len() as u64))?;
                 wire.write_all(&own)?;
                 wire.flush()?;
             }
@@ -145,7 +146,7 @@ pub(super) fn open(volume: &Volume) -> Result<ReplicaImage, ReplicaError> {
 fn receive(
     volume: &Volume,
     replica: &ReplicaImage,
-    wire: &mut Wire,
+    wire: &mut BlockingLink,
     parcel: &Parcel,
     bytes: u64,
 ) -> io::Result<Snapshot> {
@@ -167,7 +168,7 @@ fn receive(
             "its disk has no space for the replica".to_owned(),
         ));
     }
-    wire.say(&Answer::Ready)?;
+    wire.send(&Answer::Ready)?;
     let (commits, stop) = (&volume.context.group_commits, wire.stop.clone());
     let await_group = |group| commits.await_all(group, &stop, STALL_TIMEOUT);
     let received = replica.receive(parcel, wire, await_group);

@@ -198,7 +198,7 @@ fn round(links: &mut [&mut Link]) -> io::Result<Vec<Confirmed>> {
     let confirm = |((link, mut round), at): ((&mut &mut Link, OpenRound), u64)| {
         let epoch = round.epoch;
         link.expect(at);
-        round.wire.say(&Call::Unchanged(Snapshot { epoch, at }))?;
+        round.wire.send(&Call::Unchanged(Snapshot { epoch, at }))?;
         link.await_snapshot(round.wire, at)?;
         Ok(Confirmed {
             at,

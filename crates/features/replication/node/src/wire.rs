@@ -1,29 +1,21 @@
-//! A connection between two nodes, for threads: calls and answers, and between them the bytes that they announce.
+//! The calls and answers between the nodes of a replicated volume.
 //!
 //! ```text
-//! frame:  length u32, little-endian | JSON
 //! round:  Round -> Has, [Compare, Hashes -> Hashes + bytes], then Unchanged -> Has, or Parcel -> Ready, pieces -> Has
 //! scrub:  Scrub -> Checksums, between two rounds
 //! ```
 
-use std::io::{self, Read, Write};
+use std::io;
 use std::time::Duration;
 
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use skep_blocks::{Parcel, Snapshot, scrub::Checksum};
-use skep_rpc::ReplicationStream;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufStream};
-use tokio::runtime::Handle;
+use skep_rpc::{BlockingLink, NodeProtocol};
 use tokio_util::sync::CancellationToken;
 
-use super::context::Context;
 use super::volume::Volume;
 
-const MAX_FRAME: usize = 16 * 1024;
-const BUFFER: usize = 128 * 1024;
-/// How long the other node's disk may hold up a stream.
-pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(60);
+pub(super) const STALL_TIMEOUT: Duration = BlockingLink::STALL_TIMEOUT;
 /// How long it may take to read or write a whole image, and the longest time between two rounds.
 pub(super) const IMAGE_TIMEOUT: Duration = Duration::from_secs(6 * 3600);
 
@@ -71,76 +63,44 @@ pub(super) enum Answer {
     Refused(String),
 }
 
-pub(super) struct Wire {
-    stream: BufStream<ReplicationStream>,
-    runtime: Handle,
-    /// Cancels every wait.
-    pub stop: CancellationToken,
-    /// How long one read or write may take.
-    pub timeout: Duration,
+/// Connects to another node that has the volume.
+pub(super) fn connect(
+    volume: &Volume,
+    node: &str,
+    stop: CancellationToken,
+) -> io::Result<BlockingLink> {
+    let state = volume.state.lock();
+    let member = state.record.assignment.replica_set.member(node);
+    let addr = member.and_then(|it| it.addr);
+    drop(state);
+    let addr = addr.ok_or_else(|| io::Error::other("its address is not known"))?;
+    let (identity, runtime) = (&volume.context.identity, volume.context.runtime.clone());
+    BlockingLink::connect(
+        (node, addr),
+        NodeProtocol::Replication,
+        identity,
+        runtime,
+        stop,
+    )
 }
 
-impl Wire {
-    pub fn new(stream: ReplicationStream, context: &Context, stop: CancellationToken) -> Self {
-        // If the connection has ended, the first use says so.
-        let _ = skep_rpc::allow_stalls(&stream, STALL_TIMEOUT);
-        Self {
-            stream: BufStream::with_capacity(BUFFER, BUFFER, stream),
-            runtime: context.runtime.clone(),
-            stop,
-            timeout: STALL_TIMEOUT,
-        }
-    }
-
-    /// Connects to another node that has the volume.
-    pub fn connect(volume: &Volume, node: &str, stop: CancellationToken) -> io::Result<Self> {
-        let state = volume.state.lock();
-        let addr = state
-            .record
-            .assignment
-            .replica_set
-            .member(node)
-            .and_then(|it| it.addr);
-        drop(state);
-        let addr = addr.ok_or_else(|| io::Error::other("its address is not known"))?;
-        let context = &volume.context;
-        let connect = skep_rpc::connect_for_replication(addr, node, &context.identity);
-        let stream = wait(&context.runtime, &stop, STALL_TIMEOUT, connect);
-        let stream =
-            stream.map_err(|error| io::Error::other(format!("connect to {addr}: {error}")))?;
-        Ok(Self::new(stream, context, stop))
-    }
-
-    pub fn say(&mut self, what: &impl Serialize) -> io::Result<()> {
-        let text = serde_json::to_vec(what)?;
-        let length = u32::try_from(text.len()).map_err(io::Error::other)?;
-        self.write_all(&length.to_le_bytes())?;
-        self.write_all(&text)?;
-        self.flush()
-    }
-
-    pub fn hear<T: DeserializeOwned>(&mut self) -> io::Result<T> {
-        let mut length = [0; 4];
-        self.read_exact(&mut length)?;
-        let length = usize::try_from(u32::from_le_bytes(length)).unwrap_or(usize::MAX);
-        if length > MAX_FRAME {
-            return Err(io::Error::other("the other node's message is too long"));
-        }
-        let mut text = vec![0; length];
-        self.read_exact(&mut text)?;
-        Ok(serde_json::from_slice(&text)?)
-    }
-
+/// The calling end of a connection.
+pub(super) trait Caller {
     /// The next answer. A refusal is an error.
-    pub fn answer(&mut self) -> io::Result<Answer> {
-        match self.hear()? {
+    fn answer(&mut self) -> io::Result<Answer>;
+    fn call(&mut self, call: &Call) -> io::Result<Answer>;
+}
+
+impl Caller for BlockingLink {
+    fn answer(&mut self) -> io::Result<Answer> {
+        match self.receive()? {
             Answer::Refused(why) => Err(io::Error::other(why)),
             answer => Ok(answer),
         }
     }
 
-    pub fn call(&mut self, call: &Call) -> io::Result<Answer> {
-        self.say(call)?;
+    fn call(&mut self, call: &Call) -> io::Result<Answer> {
+        self.send(call)?;
         self.answer()
     }
 }
@@ -148,40 +108,4 @@ impl Wire {
 /// The error for a message that does not belong where it is.
 pub(super) fn out_of_turn() -> io::Error {
     io::Error::other("unexpected message from the other node")
-}
-
-fn wait<T>(
-    runtime: &Handle,
-    stop: &CancellationToken,
-    timeout: Duration,
-    work: impl Future<Output = io::Result<T>>,
-) -> io::Result<T> {
-    runtime.block_on(async {
-        tokio::select! {
-            // After the stop the runtime may be gone, and its timers with it.
-            biased;
-            () = stop.cancelled() => Err(io::Error::other("the operation was cancelled")),
-            done = work => done,
-            () = async { tokio::time::sleep(timeout).await } => Err(io::ErrorKind::TimedOut.into()),
-        }
-    })
-}
-
-impl Read for Wire {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let read = self.stream.read(buffer);
-        wait(&self.runtime, &self.stop, self.timeout, read)
-    }
-}
-
-impl Write for Wire {
-    fn write(&mut self, data: &[u8]) -> io::Result<usize> {
-        let written = self.stream.write(data);
-        wait(&self.runtime, &self.stop, self.timeout, written)
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        let flushed = self.stream.flush();
-        wait(&self.runtime, &self.stop, self.timeout, flushed)
-    }
 }
