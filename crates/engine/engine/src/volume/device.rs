@@ -73,8 +73,11 @@ impl Volumes {
         };
         let mut users = mounted.lock();
         users.remove(user);
+        self.tell_of_users();
+        // A restore writes without a container, and so without an event.
+        let _ = self.0.changes.send(name.to_owned());
         if self.is_kept_by_swarm(name) {
-            return self.tell_of_users();
+            return;
         }
         if users.is_empty() && self.is_image(name) {
             self.unmount_image(name);

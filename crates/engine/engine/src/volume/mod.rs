@@ -27,6 +27,7 @@ mod plugin_mounts;
 mod plugin_view;
 mod record;
 mod remove;
+mod rename;
 mod replicated;
 mod restore;
 mod set_aside;
@@ -43,6 +44,7 @@ use parking_lot::{Mutex, MutexGuard};
 use sha2::{Digest as _, Sha256};
 use skep_objects::ErrorKind;
 use skep_plugin::Plugins;
+use tokio::sync::broadcast;
 
 use self::plugin_mounts::PluginMounts;
 use self::remove::{DOOMED, remove_behind};
@@ -58,7 +60,9 @@ pub use skep_lease::DRIVER;
 pub use staging::Staging;
 
 /// Marks an anonymous volume; Docker's own label.
-pub(crate) const ANONYMOUS: &str = "com.docker.volume.anonymous";
+pub const ANONYMOUS: &str = "com.docker.volume.anonymous";
+
+const MAX_UNREAD_CHANGES: usize = 512;
 
 /// The volumes of one host. A cheap clone.
 #[derive(Debug, Clone)]
@@ -73,6 +77,7 @@ struct Inner {
     runtime: tokio::runtime::Handle,
     known: Mutex<BTreeMap<String, Entry>>,
     turns: Turns,
+    changes: broadcast::Sender<String>,
     replication: replicated::Replication,
 }
 
@@ -112,8 +117,8 @@ impl Volumes {
         // First, because a swap adds a directory.
         for entry in std::fs::read_dir(&root).into_iter().flatten().flatten() {
             skep_runtime::image_disk::unmount_leftovers(&entry.path().join("image"));
-            if let Err(error) = swap::settle(&entry.path()) {
-                tracing::error!(volume.dir = %entry.path().display(), %error, "completing the conversion of a volume failed");
+            if let Err(error) = swap::settle(&entry.path()).and(rename::settle(&entry.path())) {
+                tracing::error!(volume.dir = %entry.path().display(), %error, "completing the conversion or renaming of a volume failed");
             }
         }
         let (mut known, mut doomed) = (BTreeMap::new(), Vec::new());
@@ -183,6 +188,7 @@ impl Volumes {
             runtime: tokio::runtime::Handle::current(),
             known: Mutex::new(known),
             turns: Turns::default(),
+            changes: broadcast::Sender::new(MAX_UNREAD_CHANGES),
             replication: replicated::Replication::default(),
         })))
     }
@@ -226,7 +232,13 @@ impl Volumes {
         self.forget_leftover(name);
     }
 
-    /// Publishes `mount` or `unmount`.
+    /// The names of the volumes that are created, removed, mounted or unmounted from now on.
+    #[must_use]
+    pub fn changes(&self) -> broadcast::Receiver<String> {
+        self.0.changes.subscribe()
+    }
+
+    /// Publishes an event of a volume.
     pub(crate) fn event(&self, action: &str, name: &str, mut attributes: BTreeMap<String, String>) {
         let driver = self
             .known()
@@ -234,6 +246,7 @@ impl Volumes {
             .map(|entry| entry.driver().to_owned());
         let driver = driver.unwrap_or_else(|| "local".to_owned());
         attributes.entry("driver".to_owned()).or_insert(driver);
+        let _ = self.0.changes.send(name.to_owned());
         self.0.events.publish("volume", action, name, attributes);
     }
 }

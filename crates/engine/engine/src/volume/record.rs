@@ -32,7 +32,7 @@ pub(crate) struct VolumeRecord {
     /// The swarm's id of a replicated volume, of which this is a node's part.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub copied: String,
-    /// The id of the conversion that has produced the content.
+    /// The id of the conversion or move that has produced the content.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub conversion: String,
     /// It was set aside after a failover, and may have writes that the replicated volume lacks.
@@ -63,7 +63,7 @@ impl VolumeRecord {
         Ok(record)
     }
 
-    fn read(path: &Path) -> Result<Self> {
+    pub(super) fn read(path: &Path) -> Result<Self> {
         let bytes = std::fs::read(path).map_err(EngineError::io("read", path))?;
         let path = path.to_owned();
         serde_json::from_slice(&bytes).map_err(|source| EngineError::Record { path, source })
@@ -116,7 +116,7 @@ impl VolumeRecord {
         }
     }
 
-    fn write(&self, path: &Path) -> Result<()> {
+    pub(super) fn write(&self, path: &Path) -> Result<()> {
         let record = Self {
             version: 1,
             ..self.clone()

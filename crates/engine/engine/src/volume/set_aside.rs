@@ -18,24 +18,30 @@ impl Volumes {
         let found = known.iter().filter(|(_, it)| it.record.has_lost_writes);
         found.map(|(name, _)| name.clone()).collect()
     }
+
+    /// An unused name for the former content of a volume.
+    pub(super) fn aside_name(&self, name: &str) -> String {
+        let host = rustix::system::uname();
+        let host = host.nodename().to_string_lossy();
+        let host = host.replace(|it: char| !it.is_ascii_alphanumeric() && it != '-', ".");
+        let time = timestamp::text_in_seconds(SystemTime::now());
+        let first = format!("{name}-of-{host}-{}", &time[..10]);
+        let further = (2..u32::MAX).map(|count| format!("{first}-{count}"));
+        let mut names = std::iter::once(first.clone()).chain(further);
+        names
+            .find(|name| !self.dir(name).exists())
+            .unwrap_or_default()
+    }
 }
 
 impl ReplicatedVolume {
     /// The record of a new volume for an image, under an unused name.
     fn aside_record(&self, size: Option<String>) -> VolumeRecord {
-        let host = rustix::system::uname();
-        let host = host.nodename().to_string_lossy();
-        let host = host.replace(|it: char| !it.is_ascii_alphanumeric() && it != '-', ".");
-        let time = timestamp::text_in_seconds(SystemTime::now());
-        let first = format!("{}-of-{host}-{}", self.name, &time[..10]);
-        let further = (2..u32::MAX).map(|count| format!("{first}-{count}"));
-        let mut names = std::iter::once(first.clone()).chain(further);
-        let name = names.find(|name| !self.volumes.dir(name).exists());
         let label = (SET_ASIDE_LABEL.to_owned(), self.id.clone());
         VolumeRecord {
             labels: Some(BTreeMap::from([label])),
             options: size.map(|size| BTreeMap::from([("size".to_owned(), size)])),
-            ..new_record(&name.unwrap_or_default())
+            ..new_record(&self.volumes.aside_name(&self.name))
         }
     }
 

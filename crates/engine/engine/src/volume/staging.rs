@@ -71,10 +71,7 @@ impl ReplicatedVolume {
     /// Whether this conversion has produced the host's volume of this name.
     #[must_use]
     pub fn is_result_of(&self, conversion: &str) -> bool {
-        let known = self.volumes.known();
-        known
-            .get(&self.name)
-            .is_some_and(|it| it.record.conversion == conversion)
+        self.volumes.is_result_of(&self.name, conversion)
     }
 
     /// Renames the host's local volume of this name, and puts this volume's record in its place.

@@ -1,5 +1,6 @@
 //! Describes volumes.
 
+use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt as _;
 
 use skep_objects::api::volume::{UsageData, Volume, VolumeList};
@@ -21,6 +22,19 @@ impl Volumes {
             Some(record) if record.driver.is_empty() || record.is_image() => Ok(self.view(&record)),
             record => self.inspect_by_plugin(name, record.as_ref()).await,
         }
+    }
+
+    /// A volume as this host's record has it. No plugin is asked.
+    #[must_use]
+    pub fn stored(&self, name: &str) -> Option<Volume> {
+        let record = self.known().get(name)?.record.clone();
+        Some(self.view(&record))
+    }
+
+    /// Of all volumes that this host has a record of.
+    #[must_use]
+    pub fn names(&self) -> BTreeSet<String> {
+        self.known().keys().cloned().collect()
     }
 
     /// Volumes by name.
