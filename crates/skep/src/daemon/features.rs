@@ -16,6 +16,7 @@ pub fn in_swarm(facts: &Facts, jobs: Arc<super::jobs::JobsDaemon>) -> Features {
     Features::new(
         facts.supervisor.clone(),
         vec![
+            Arc::new(skep_local_data_leader::LocalDataLeader::default()),
             Arc::new(skep_proxy_leader::ProxyLeader::default()),
             Arc::new(skep_replication_leader::ReplicationLeader::default()),
             Arc::new(skep_images_leader::ImagesLeader::default()),
@@ -28,6 +29,7 @@ pub fn in_swarm(facts: &Facts, jobs: Arc<super::jobs::JobsDaemon>) -> Features {
         ],
         vec![
             ("volume replication", skep_replication_node::start),
+            ("local volumes", skep_local_data_node::start),
             ("reverse proxy", skep_proxy_node::start),
             ("image exchange", skep_images_node::start),
         ],

@@ -101,6 +101,11 @@ pub trait Executor: Send + Sync + 'static {
     /// Returns the controller of a task. This does not change the container, which may run already.
     fn controller(&self, task: &Task, dependencies: &Dependencies) -> Arc<dyn Controller>;
 
+    /// Gets the image of a task that is about to come to this node. `auth` has its registry credentials.
+    async fn provide_image(&self, _image: &str, _auth: &str) -> Result<(), TaskError> {
+        Ok(())
+    }
+
     /// Applies endpoint tables. Returns when the kernel has them.
     async fn apply_endpoints(&self, message: &EndpointsMessage) -> Result<(), TaskError>;
 

@@ -11,6 +11,7 @@ mod clock;
 mod control;
 mod control_error;
 pub mod dashboard_configs;
+mod data_location;
 mod defaults;
 mod dispatcher;
 mod endpoints;
@@ -72,12 +73,23 @@ pub mod support {
     pub use crate::leader_part::LeaderPart;
     pub use crate::named::{AuthPorts, is_routed_by_domain, labels, labels_of_swarm, readers};
     pub use crate::node_change::affects_tasks;
+    pub use crate::orchestrator::Hold;
     pub use crate::orchestrator::scheduled::reads_cronjob_labels;
     pub use crate::orchestrator::service::{Mode, availability, is_down, meets_constraints};
     pub use crate::orchestrator::slot::{SlotKey, is_live, is_over};
-    pub use crate::orchestrator::{Hold, has_local_volume};
     pub use crate::scheduler::feasibility::Feasibility;
     pub use crate::versions::{newest_config, newest_secret, newest_secret_of};
+}
+
+/// Where the local data of services is, and its moves.
+pub mod local_data {
+    pub use crate::data_location::claim::Claim;
+    pub use crate::data_location::data_move::DataMove;
+    pub use crate::data_location::inventory::{Inventory, NodeVolume, PathSearch};
+    pub use crate::data_location::names::{describe, hostname, is_path};
+    pub use crate::data_location::search::tasks_with;
+    pub use crate::data_location::slot::{DataSlot, DataUse};
+    pub use crate::orchestrator::data_moves::requests::{begin, locate, preview};
 }
 
 /// Parts of a manager, for tests and benches that run them by themselves.

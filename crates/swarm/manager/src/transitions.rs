@@ -45,6 +45,12 @@ pub fn advance(task: &mut Task, owner: Owner, to: TaskState, message: &str, now:
     true
 }
 
+/// Whether the task should run or complete, now or later.
+#[must_use]
+pub fn is_live(task: &Task) -> bool {
+    task.wanted_state() <= TaskState::Complete
+}
+
 /// How long the task has had its state. Zero if it has no status.
 fn time_in_state(task: &Task, now: Moment) -> Duration {
     let status = task.status.as_ref();

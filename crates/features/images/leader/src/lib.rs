@@ -17,9 +17,11 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 use skep_manager::is_dockerd;
+use skep_manager::local_data::DataMove;
 use skep_objects::skep_v1::{AdmitRequest, LastCopiesRequest, LastCopy, PartHolder};
 use skep_objects::swarmkit::{Node, node_status::State};
 use skep_store::Store;
+use skep_store::records::Record as _;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
@@ -109,7 +111,17 @@ impl ImageParts {
         }
         let names = ImageNames::new(&request.images);
         let mut tasks = view.tasks_by_node(&request.node_id);
+        // The target of a move gets the images before it has the tasks.
+        let moves = DataMove::all(&view)
+            .flatten()
+            .filter(|it| it.to == request.node_id);
+        let mut arriving = moves.flat_map(|it| it.current_slots(&view));
         request.images.is_empty()
+            || arriving.any(|slot| {
+                let task = slot.service.spec.as_ref().and_then(|it| it.task.as_deref());
+                task.and_then(image_of)
+                    .is_some_and(|image| names.include(image))
+            })
             || tasks.any(|task| {
                 let image = task.spec.as_ref().and_then(|spec| image_of(spec));
                 task.wants_to_run() && image.is_some_and(|image| names.include(image))

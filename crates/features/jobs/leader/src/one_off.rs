@@ -1,6 +1,7 @@
 //! One-off jobs: a single task with the settings of another service, for `service run` and for hooks.
 
 use skep_lease::replica_set::{asks_for_replication, driver_of};
+use skep_manager::local_data::DataSlot;
 use skep_manager::support::{Hold, is_live, meets_constraints};
 use skep_manager::volumes::replicated::named;
 use skep_objects::extras::Extra;
@@ -12,7 +13,9 @@ use skep_objects::swarmkit::{
     Annotations, HealthConfig, Mount, ReplicatedJob, RestartPolicy, Service, ServiceSpec, TaskSpec,
     Volume, mount,
 };
-use skep_objects::{ONE_OFF_ATTACHED_LABEL, ONE_OFF_LABEL, OPERATIONS_LABEL, ids};
+use skep_objects::{
+    LOST_AFTER_LABEL, ONE_OFF_ATTACHED_LABEL, ONE_OFF_LABEL, OPERATIONS_LABEL, ids,
+};
 use skep_store::{Tx, TxError, View};
 
 use crate::settings::{Labels, labels_of};
@@ -72,13 +75,19 @@ pub fn spec(
                 .map(|it| it.source),
         );
     }
-    let node = node.or_else(|| node_with_volumes(view, service_id, &task));
+    let follows_data = node.is_none() && follow_data(view, service_id, &mut task);
+    let node =
+        node.or_else(|| node_with_volumes(view, service_id, &task).filter(|_| !follows_data));
+    let is_pinned = node.is_some();
     let constraints = &mut task.placement.get_or_insert_default().constraints;
     constraints.extend(node.map(|id| format!("node.id=={id}")));
 
     let mut labels: Labels = labels_of(Some(of)).clone();
     labels.retain(|key, _| is_container_option(key));
     labels.insert(ONE_OFF_LABEL.to_owned(), service_id.to_owned());
+    if is_pinned {
+        labels.insert(LOST_AFTER_LABEL.to_owned(), "0s".to_owned());
+    }
     if let Purpose::Run([rows, columns]) = purpose {
         labels.insert(
             ONE_OFF_ATTACHED_LABEL.to_owned(),
@@ -143,8 +152,32 @@ fn is_exclusive(view: &View, mount: &Mount) -> bool {
         || driver_of(mount).is_some_and(asks_for_replication)
 }
 
-/// On another node than the service's, a volume of the same name would be empty. A spec whose constraints
-/// move the service leaves that volume behind anyway.
+/// Gives the task the volumes of one of the service's slots. Returns whether the scheduler knows their node.
+fn follow_data(view: &View, service_id: &str, task: &mut TaskSpec) -> bool {
+    let Some(slot) = DataSlot::for_one_off(view, service_id, Some(task)) else {
+        return false;
+    };
+    for mount in task
+        .container_spec_mut()
+        .into_iter()
+        .flat_map(|it| &mut it.mounts)
+    {
+        mount.source = slot.expand(&mount.source);
+    }
+    let Some((_, claim)) = slot.claims(view).into_iter().flatten().next() else {
+        return false;
+    };
+    // New constraints move the data only after the hook.
+    if view
+        .node(&claim.node)
+        .is_some_and(|it| !meets_constraints(it, task))
+    {
+        task.placement.get_or_insert_default().constraints.clear();
+    }
+    true
+}
+
+/// For a global service or a cache: on a node without a task, a volume of the same name would be empty.
 fn node_with_volumes(view: &View, service_id: &str, task: &TaskSpec) -> Option<String> {
     let mut mounts = task.container_spec()?.mounts.iter();
     mounts.find(|it| it.r#type() == mount::Type::Volume && !it.source.is_empty())?;

@@ -77,11 +77,7 @@ impl LeaderService for Jobs {
 
     fn problems(&self, view: &View) -> Vec<Problem> {
         view.services()
-            .flat_map(|it| {
-                status::problems(view, it)
-                    .into_iter()
-                    .chain(status::unconstrained_volume(view, it))
-            })
+            .flat_map(|it| status::problems(view, it))
             .collect()
     }
 

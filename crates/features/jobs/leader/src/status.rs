@@ -1,7 +1,7 @@
 //! Shows schedules and hooks to clients: as the update status, as a history, and as problems.
 
 use prost_types::Timestamp;
-use skep_manager::support::{Mode, has_local_volume, meets_constraints, reads_cronjob_labels};
+use skep_manager::support::{Mode, reads_cronjob_labels};
 use skep_objects::api::encode::unix_time;
 use skep_objects::jobs::{HOOK_MESSAGE, Run, RunResult, SCHEDULED_MESSAGE, ServiceRuns, Trigger};
 use skep_objects::problems::{Level, Problem, Subject};
@@ -178,32 +178,4 @@ pub fn problems(view: &View, service: &Service) -> Vec<Problem> {
         ));
     }
     found
-}
-
-/// A warning for a scheduled job that may get another node, and so another volume, in each run.
-pub fn unconstrained_volume(view: &View, service: &Service) -> Option<Problem> {
-    let is_scheduled_job = matches!(Mode::of(service), Mode::ReplicatedJob { .. })
-        && ScheduleState::is_stored(view, &service.id);
-    let spec = service
-        .spec
-        .as_ref()
-        .filter(|_| is_scheduled_job)?
-        .task
-        .as_ref()?;
-    let task = Task {
-        spec: Some(spec.clone()),
-        ..Task::default()
-    };
-    let mut nodes = view.nodes().filter(|it| meets_constraints(it, spec));
-    let name = service.name();
-    (has_local_volume(&task) && nodes.nth(1).is_some()).then(|| Problem {
-        level: Level::Odd,
-        check: "services".to_owned(),
-        source: "schedule volume".to_owned(),
-        text: format!("The scheduled job {name} has a local volume, and may run on several nodes"),
-        why: "each node has its own volume of that name".to_owned(),
-        advice: format!("run `docker service update --constraint-add node.hostname==NODE {name}`"),
-        about: vec![Subject::new("services", &service.id, name)],
-        ..Problem::default()
-    })
 }

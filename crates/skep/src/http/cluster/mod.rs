@@ -10,6 +10,7 @@ mod feed;
 mod filters;
 mod image_check;
 mod jobs;
+mod local_data;
 mod log_subscription;
 mod logs;
 pub mod lookup;

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use proto::service_spec::Mode;
+use skep_manager::local_data::DataSlot;
 use skep_manager::{RebalanceRequest, RecordClient};
 use skep_objects::Strategy;
 use skep_objects::api::service::ServiceUpdateResponse;
@@ -21,7 +22,10 @@ pub async fn service(call: &Call, id: &str) -> Result<Response> {
     check(&service, &cluster)?;
     let requests = RecordClient::new(call.api.swarm.control()?);
     requests.put(&service.id, &RebalanceRequest).await?;
-    call::ok(&ServiceUpdateResponse { warnings: None })
+    let data = DataSlot::of_service(&call.api.swarm.view()?, &service.into(), 1);
+    let text = "its tasks stay with their local data: use `skep service move`, or set skep.lost-after=0s for a cache";
+    let warnings = data.map(|_| vec![text.to_owned()]);
+    call::ok(&ServiceUpdateResponse { warnings })
 }
 
 fn check(service: &proto::Service, cluster: &proto::Cluster) -> Result<()> {

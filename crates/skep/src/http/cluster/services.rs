@@ -35,6 +35,8 @@ pub async fn route(call: Call, path: &[&str]) -> Result<Response> {
         ("POST", ["services", id, "run"]) => jobs::run(call, id).await,
         ("POST", ["services", id, "attach"]) => attached_jobs::attach(&call, id).await,
         ("POST", ["services", id, "heartbeat"]) => attached_jobs::heartbeat(&call, id),
+        ("POST", ["services", id, "move"]) => super::local_data::begin_move(call, id).await,
+        ("GET", ["services", id, "data"]) => super::local_data::locate(&call, id).await,
         ("GET", ["services", id, "runs"]) => jobs::runs(&call, id).await,
         ("GET", ["services", id, "logs"]) => logs::of_service(&call, id).await,
         ("GET", ["services", id, "names"]) => names(&call, id).await,

@@ -224,6 +224,16 @@ impl Executor for EngineExecutor {
         applied.map_err(|e| TaskError::Temporary(e.to_string()))
     }
 
+    async fn provide_image(&self, image: &str, auth: &str) -> Result<(), TaskError> {
+        let mut spec = skep_objects::swarmkit::ContainerSpec {
+            image: image.to_owned(),
+            ..Default::default()
+        };
+        spec.pull_options.get_or_insert_default().registry_auth = auth.to_owned();
+        let provided = self.host.puller.ensure(&spec).await;
+        provided.map_err(|error| TaskError::Fatal(error.to_string()))
+    }
+
     async fn has_ipsec(&self) -> bool {
         self.host.engine.networks().has_ipsec().await
     }

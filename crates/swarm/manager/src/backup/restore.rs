@@ -5,6 +5,7 @@
 //! again. Workers stay in the swarm.
 
 use std::collections::BTreeSet;
+use std::time::SystemTime;
 
 use prost::Message;
 use skep_objects::ErrorKind;
@@ -90,6 +91,7 @@ impl Restoration {
                 orphan(task);
             }
         }
+        crate::data_location::restore::adapt(&mut snapshot, timestamp(SystemTime::now()).seconds);
         Ok(Self { snapshot })
     }
 

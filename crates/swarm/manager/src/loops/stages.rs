@@ -9,6 +9,7 @@ use super::{is_own, written_at};
 use crate::allocator::Allocator;
 use crate::clock::{Moment, MonotonicTime};
 use crate::orchestrator::autoscale::Autoscaler;
+use crate::orchestrator::data_moves::DataMover;
 use crate::orchestrator::{ConstraintEnforcer, NodeWatch, Orchestrator, TaskReaper};
 use crate::oversized::OversizedObjects;
 use crate::pass::{Pass, Stage};
@@ -48,6 +49,7 @@ impl Stages {
             stages: vec![
                 Box::new(Autoscaler::new(usage)),
                 Box::new(NodeWatch::default()),
+                Box::new(DataMover::default()),
                 Box::new(ConstraintEnforcer::default()),
                 Box::new(Orchestrator::default()),
                 Box::new(Allocator::default()),

@@ -7,20 +7,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use skep_objects::swarmkit::node_spec::Availability;
-use skep_objects::swarmkit::{Mount, Node, Service, Task, TaskState, mount, task_spec::Runtime};
-use skep_objects::{LOST_AFTER_LABEL, go_duration};
+use skep_objects::swarmkit::{Node, Service, Task, TaskState};
 use skep_store::View;
 
 use super::room::has_room;
 use super::scheduled::is_scheduled;
 use super::service::{self, Mode};
-use super::slot;
 use crate::clock::Moment;
-use crate::named::{labels, labels_of_swarm};
+use crate::data_location::slot::{DataSlot, lost_after};
 use crate::scheduler::{cluster_mounts, requirements};
 
-/// For a task with a local volume, and for that of a scheduled job.
-const REBOOT_WAIT: Duration = Duration::from_secs(5 * 60);
+/// Stands for `never` in timers.
+const MAX_STAY: Duration = Duration::from_secs(24 * 60 * 60);
 /// How often other nodes are checked for room, which depends on all their tasks.
 const ROOM_CHECK_PERIOD: Duration = Duration::from_secs(5);
 
@@ -47,7 +45,10 @@ pub fn stay(service: &Service, task: &Task, view: &View, now: Moment) -> Option<
     }
     let since = node.meta.as_ref().and_then(|meta| meta.updated_at.as_ref());
     let waited = since.map_or(Duration::ZERO, |since| now.since(since));
-    let left = lost_after(service, task, view).saturating_sub(waited);
+    let data = DataSlot::of_task(view, task);
+    let would_start_empty = data.is_some_and(|it| it.uses.iter().any(|it| it.is_created));
+    let limit = lost_after(view, service, would_start_empty || is_scheduled(task, view));
+    let left = limit.saturating_sub(waited).min(MAX_STAY);
     // It may have started, whatever its last status says. No other node can take it without running it twice.
     if is_scheduled(task, view) && !task.has_stopped() {
         return (!left.is_zero()).then_some(Stay::For(left));
@@ -60,29 +61,14 @@ pub fn stay(service: &Service, task: &Task, view: &View, now: Moment) -> Option<
     if mode.is_global() {
         return runs.then_some(Stay::UntilChange);
     }
-    if !runs && !is_between_runs(task, mode, view) {
+    // The scheduler lets its replacement wait for the data.
+    if !runs {
         return None;
     }
     match left {
-        Duration::ZERO if runs => stay_for_lack_of_nodes(task, view),
-        Duration::ZERO => None,
+        Duration::ZERO => stay_for_lack_of_nodes(task, view),
         left => Some(Stay::For(left)),
     }
-}
-
-/// Whether a task of the slot has left data on this task's node. An orderly reboot stops a task before its node is down.
-fn is_between_runs(task: &Task, mode: Mode, view: &View) -> bool {
-    let has_data = |it: &Arc<Task>| it.node_id == task.node_id && has_left_data(it);
-    has_local_volume(task) && slot::slot_of(view, task, mode).iter().any(has_data)
-}
-
-/// Whether the task's program has run with a local volume, and has exited. One that could not start has written nothing,
-/// and another node may do better.
-pub fn has_left_data(task: &Task) -> bool {
-    let error = task.status.as_ref().map_or("", |status| &status.err);
-    let has_exited =
-        task.observed_state() == TaskState::Complete || error.starts_with("task: non-zero exit");
-    has_exited && task.volumes.is_empty() && has_local_volume(task)
 }
 
 fn stay_for_lack_of_nodes(task: &Task, view: &View) -> Option<Stay> {
@@ -94,31 +80,4 @@ fn stay_for_lack_of_nodes(task: &Task, view: &View) -> Option<Stay> {
     }
     let fits = eligible.any(|node| has_room(node, task, &requirements, view));
     (!fits).then_some(Stay::UntilRoomCheck(ROOM_CHECK_PERIOD))
-}
-
-/// The service's label decides. The swarm's does not shorten the time of a task with a local volume.
-fn lost_after(service: &Service, task: &Task, view: &View) -> Duration {
-    let of_swarm = view.the_cluster().and_then(|it| labels_of_swarm(it));
-    let [own, of_swarm] = [labels(service), of_swarm]
-        .map(|labels| go_duration::parse_length(labels?.get(LOST_AFTER_LABEL)?));
-    let of_task = (has_local_volume(task) || is_scheduled(task, view)).then_some(REBOOT_WAIT);
-    own.or(of_swarm.max(of_task)).unwrap_or_default()
-}
-
-/// Whether the task has a named volume on its node's disk. With options, the local driver mounts other storage, such
-/// as NFS.
-#[must_use]
-pub fn has_local_volume(task: &Task) -> bool {
-    let runtime = task.spec.as_ref().and_then(|spec| spec.runtime.as_ref());
-    let Some(Runtime::Container(container)) = runtime else {
-        return false;
-    };
-    let is_local = |mount: &Mount| {
-        let options = mount.volume_options.as_ref();
-        let driver = options.and_then(|options| options.driver_config.as_ref());
-        mount.r#type() == mount::Type::Volume
-            && !mount.source.is_empty()
-            && driver.is_none_or(|it| matches!(&*it.name, "" | "local") && it.options.is_empty())
-    };
-    container.mounts.iter().any(is_local)
 }

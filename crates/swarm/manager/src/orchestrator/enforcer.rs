@@ -4,10 +4,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use skep_objects::swarmkit::{Node, Task, TaskSpec, TaskState, node_spec::Availability};
+use skep_store::records::Record as _;
 use skep_store::{Event, Object, TxError, View};
 
 use super::service;
 use crate::clock::Moment;
+use crate::data_location::data_move::DataMove;
 use crate::pass::{Pass, Stage};
 use crate::scheduler::generic::GenericPool;
 use crate::transitions::{self, Owner};
@@ -61,14 +63,14 @@ fn is_checked(task: &Task) -> bool {
 }
 
 /// Whether the node satisfies the service's current constraints. The constraints that the task was
-/// created with do not matter.
+/// created with do not matter. A task whose data is to be moved stays until then.
 fn meets_current_constraints(node: &Node, task: &Task, view: &View) -> bool {
     let of_service = view
         .service(&task.service_id)
         .and_then(|service| service.spec.as_ref());
     let of_service = of_service.and_then(|spec| spec.task.as_ref());
     let spec = of_service.or(task.spec.as_ref());
-    spec.is_none_or(|spec| service::meets_constraints(node, spec))
+    spec.is_none_or(|spec| service::meets_constraints(node, spec)) || DataMove::keeps(view, task)
 }
 
 fn reject(task: &str, pass: &mut Pass<'_>) -> Result<(), TxError> {
@@ -105,6 +107,9 @@ impl Stage for ConstraintEnforcer {
                     && old.status == node.status)
         {
             self.nodes.insert(node.id.clone());
+        }
+        if let (Event::Removed(_), Some(Ok(moving))) = (event, DataMove::changed_by(event)) {
+            self.nodes.insert(moving.from);
         }
     }
 

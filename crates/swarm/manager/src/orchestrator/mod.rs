@@ -14,6 +14,7 @@
 //! ([`slot_reconciler`]).
 
 pub mod autoscale;
+pub mod data_moves;
 mod down_nodes;
 mod drain;
 mod enforcer;
@@ -42,7 +43,6 @@ use skep_objects::swarmkit::{Service, Task, TaskState};
 use skep_store::records::Record as _;
 use skep_store::{Event, Object, StoreObject as _, TxError, View};
 
-pub use self::down_nodes::has_local_volume;
 use self::drain::Drains;
 pub use self::enforcer::ConstraintEnforcer;
 pub use self::hold::Hold;
@@ -54,6 +54,7 @@ use self::service::Mode;
 use self::slot_reconciler::{Mark, TaskSlot, TimerTarget};
 use self::update::UpdatableSlots;
 use crate::clock::{Moment, MonotonicTime};
+use crate::data_location::data_move::DataMove;
 use crate::pass::{Pass, Stage};
 use crate::volumes::replicated::service_with;
 
@@ -225,6 +226,10 @@ impl Stage for Orchestrator {
                 }
             }
             _ => {
+                let moving = DataMove::changed_by(event).and_then(Result::ok);
+                for (service, _) in moving.iter().flat_map(|it| &it.slots) {
+                    self.mark(service, false);
+                }
                 if let Some(service) = rebalance::RebalanceRequest::name_in(event)
                     .or(crate::named::AuthPorts::service_in(event))
                     .or(Hold::service_in(event))

@@ -27,7 +27,7 @@ impl Orchestrator {
         for task in tasks.into_iter().filter(|task| slot::is_live(task)) {
             let node = pass.tx.node(&task.node_id).cloned();
             let node = node.as_deref();
-            let lost = !task.node_id.is_empty() && service::is_invalid(node);
+            let lost = service::has_lost_node(pass.tx, &task);
             if !task.has_stopped() && !lost {
                 continue;
             }
@@ -60,11 +60,7 @@ impl Orchestrator {
                 continue;
             }
             self.kept.remove(&task.id);
-            let is_bound = down_nodes::has_left_data(&task) && global::takes_tasks(node, service);
             let replacement = restart::restart(pass, service, &task, mode)?;
-            if is_bound && !mode.is_global() {
-                bind_replacement(&task, mode, pass)?;
-            }
             self.starts.extend(replacement);
             self.starts.remove(&task.id);
         }
@@ -132,15 +128,4 @@ impl Orchestrator {
         }
         Ok(())
     }
-}
-
-/// Gives the task's replacement the same node.
-fn bind_replacement(task: &Task, mode: Mode, pass: &mut Pass<'_>) -> Result<(), TxError> {
-    let tasks = slot::slot_of(pass.tx, task, mode);
-    let is_new = |it: &&Arc<Task>| slot::is_live(it) && it.node_id.is_empty();
-    if let Some(new) = tasks.iter().find(is_new) {
-        let bind = |new: &mut Task| new.node_id = task.node_id.clone();
-        pass.tx.edit_task(&new.id, bind)?;
-    }
-    Ok(())
 }

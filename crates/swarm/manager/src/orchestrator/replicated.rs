@@ -9,6 +9,7 @@ use super::reaper::history_limit;
 use super::service::{self, Mode};
 use super::slot::{self, SlotKey, Tasks};
 use super::{global, restart};
+use crate::data_location::slot::DataSlot;
 use crate::pass::Pass;
 
 /// Creates and removes slots. Returns the remaining ones with the tasks that an update may replace.
@@ -31,7 +32,11 @@ pub fn reconcile(
     }
     let replicas = usize::try_from(replicas).unwrap_or(usize::MAX);
     if live.len() > replicas {
-        slot::sort_for_scale_down(&mut live);
+        // With local data the first slots stay, because those return after a stop or a new deployment.
+        let stored = pass.tx.service(&service.id);
+        if stored.is_none_or(|it| DataSlot::of_service(pass.tx, it, 1).is_none()) {
+            slot::sort_for_scale_down(&mut live);
+        }
         for (key, tasks) in live.drain(replicas..) {
             if pass.is_full() {
                 break;

@@ -178,9 +178,7 @@ pub fn restart(
         return Ok(None);
     }
     // The delay slows down tasks that fail. A task that lost its node did not fail.
-    let node = pass.tx.node(&task.node_id);
-    let lost_its_node = !task.node_id.is_empty() && service::is_invalid(node.map(Arc::as_ref));
-    let delay = if lost_its_node {
+    let delay = if service::has_lost_node(pass.tx, task) {
         Duration::ZERO
     } else if has_never_started(task) && is_scheduled(task, pass.tx) {
         delay(policy(task)).max(RETRY_DELAY)

@@ -11,6 +11,7 @@ use skep_store::View;
 
 use super::slot::SlotKey;
 use crate::clock::Moment;
+use crate::data_location::data_move::DataMove;
 use crate::named::{is_proxied, labels};
 use crate::scheduler::constraint::Constraint;
 use crate::scheduler::filter::has_platform;
@@ -271,4 +272,12 @@ pub fn is_down(node: &Node) -> bool {
 #[must_use]
 pub fn is_invalid(node: Option<&Node>) -> bool {
     node.is_none_or(|node| is_down(node) || availability(node) == Availability::Drain)
+}
+
+/// Whether the task must leave its node now. One whose data is to be moved stays until then.
+#[must_use]
+pub fn has_lost_node(view: &View, task: &Task) -> bool {
+    !task.node_id.is_empty()
+        && is_invalid(view.node(&task.node_id).map(|it| &**it))
+        && !DataMove::keeps(view, task)
 }

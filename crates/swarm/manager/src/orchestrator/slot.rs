@@ -14,6 +14,7 @@ use skep_store::View;
 
 use super::restart;
 use super::service::Mode;
+pub use crate::transitions::is_live;
 
 /// Identifies a slot within its service.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -90,12 +91,6 @@ fn sort_by_age(tasks: &mut Tasks) {
         (created.map(unix_nanos), &task.id)
     }
     tasks.sort_by(|one, other| age(one).cmp(&age(other)));
-}
-
-/// Whether the task should run or complete, now or later.
-#[must_use]
-pub fn is_live(task: &Task) -> bool {
-    task.wanted_state() <= TaskState::Complete
 }
 
 /// Whether the task ended without being told to. A task of a service should not exit at all, even

@@ -9,6 +9,7 @@ use skep_objects::swarmkit::{Service, Task, TaskSpec, TaskState};
 use skep_objects::{Strategy, Text};
 use skep_store::TxError;
 
+use super::assign::{ASSIGNED, note_data};
 use super::blocked_groups::Need;
 use super::filter::{Refusals, Requirements};
 use super::place::{Group, NodeAssignment, Placement};
@@ -102,6 +103,7 @@ impl Scheduler {
         for task in &gone {
             self.no_longer_waits(key, task);
         }
+        let mut waiting = self.place_by_data(key, waiting, pass)?;
         let Some(first) = waiting.first().and_then(|id| pass.tx.task(id)).cloned() else {
             return Ok(());
         };
@@ -126,8 +128,8 @@ impl Scheduler {
             let node_id = Text::from(&node.id);
             let attachments = volumes.as_ref().and_then(|volumes| volumes.on(node));
             let task = pass.tx.edit_task(id, |task| {
-                const MESSAGE: &str = "scheduler assigned task to node";
-                if transitions::advance(task, Owner::Scheduler, TaskState::Assigned, MESSAGE, now) {
+                if transitions::advance(task, Owner::Scheduler, TaskState::Assigned, ASSIGNED, now)
+                {
                     task.node_id = node_id;
                     task.assigned_generic_resources.clone_from(generic);
                     task.volumes = attachments.unwrap_or_default();
@@ -135,6 +137,7 @@ impl Scheduler {
                 }
             })?;
             self.note_volumes(&task, true);
+            note_data(&task, pass)?;
             self.forget(key, &task);
         }
         if let Some(refused) = refused {

@@ -3,6 +3,7 @@
 //! It places tasks of one service and spec version as a group, see [`place`]. Events keep its
 //! picture of the nodes up to date ([`nodes`]), so that no decision reads all tasks.
 
+mod assign;
 mod blocked_groups;
 pub mod constraint;
 mod eligible_nodes;
@@ -11,6 +12,7 @@ pub mod filter;
 pub mod generic;
 mod groups;
 mod hash;
+mod local_data;
 pub mod nodes;
 pub mod place;
 mod preassigned;
@@ -30,6 +32,7 @@ use skep_store::{Event, Object, TxError, View};
 use self::blocked_groups::BlockedGroups;
 pub use self::eligible_nodes::EligibilityCache;
 pub use self::groups::{MAX_PREFERENCES, preferences, requirements};
+use self::local_data::DataWaiters;
 use self::nodes::Cluster;
 use self::volume_groups::VolumeGroups;
 pub use self::volumes::cluster_mounts;
@@ -60,6 +63,7 @@ pub struct Scheduler {
     blocked_preassigned: BTreeMap<String, BTreeSet<String>>,
     eligibility: EligibilityCache,
     volume_groups: VolumeGroups,
+    data_waiters: DataWaiters,
     swarm_labels: BTreeMap<String, String>,
     rng: StdRng,
 }
@@ -78,6 +82,7 @@ impl Scheduler {
             blocked_preassigned: BTreeMap::new(),
             eligibility: EligibilityCache::default(),
             volume_groups: VolumeGroups::default(),
+            data_waiters: DataWaiters::default(),
             swarm_labels: BTreeMap::new(),
             rng: StdRng::seed_from_u64(seed),
         }
@@ -229,9 +234,11 @@ impl Stage for Scheduler {
             Some(Object::Volume(_)) => self.wake_volume_groups(),
             _ => {}
         }
+        self.wake_data_waiters(event, view);
     }
 
     fn plan(&mut self, pass: &mut Pass<'_>) -> Result<(), TxError> {
+        self.check_data_deadline(pass);
         while let Some(id) = self.preassigned.first().cloned() {
             if pass.is_full() {
                 return Ok(());
@@ -255,6 +262,7 @@ impl Stage for Scheduler {
                 self.ready.insert(key);
             }
         }
+        self.check_data_deadline(pass);
         Ok(())
     }
 }

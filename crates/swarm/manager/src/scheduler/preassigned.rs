@@ -1,16 +1,14 @@
 //! Checks tasks whose node was chosen when they were created.
 
-use std::sync::Arc;
-
+use skep_objects::swarmkit::Task;
 use skep_objects::swarmkit::task_spec::Runtime;
-use skep_objects::swarmkit::{Task, TaskState};
 use skep_store::TxError;
 
 use super::filter::{Refusal, Refusals, Requirements};
 use super::groups::with_problem;
 use super::{Scheduler, is_schedulable, requirements};
 use crate::pass::Pass;
-use crate::transitions::{self, Owner};
+use crate::transitions;
 
 impl Scheduler {
     pub(super) fn plan_preassigned(
@@ -54,20 +52,8 @@ impl Scheduler {
                 .edit_task(id, |task| transitions::explain(task, &text, now))?;
             return Ok(());
         }
-        let node = self.cluster.node(at).map(|state| &state.node);
-        let attachments = node.and_then(|node| volumes.as_ref()?.on(node));
-        let generic = self
-            .cluster
-            .place(id, service, at, &Arc::new(requirements.demand));
-        let task = pass.tx.edit_task(id, |task| {
-            const MESSAGE: &str = "scheduler confirmed task can run on preassigned node";
-            if transitions::advance(task, Owner::Scheduler, TaskState::Assigned, MESSAGE, now) {
-                task.assigned_generic_resources = generic;
-                task.volumes = attachments.unwrap_or_default();
-            }
-        })?;
-        self.note_volumes(&task, true);
-        Ok(())
+        let message = "scheduler confirmed task can run on preassigned node";
+        self.assign(&task, at, requirements, message, pass)
     }
 }
 

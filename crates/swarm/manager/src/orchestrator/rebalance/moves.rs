@@ -11,6 +11,7 @@ use skep_store::View;
 
 use super::plan::NodeShare;
 use super::{MOVE_TIMEOUT, plan};
+use crate::data_location::slot::DataSlot;
 use crate::orchestrator::room::has_room;
 use crate::orchestrator::service::{self, Mode};
 use crate::orchestrator::slot::{self, Tasks};
@@ -99,9 +100,13 @@ pub(super) fn calm_tasks(service: &Service, mode: Mode, pass: &Pass<'_>) -> Opti
     calm.then_some(live)
 }
 
-/// The node that one task should leave. Tasks with cluster volumes stay: the second task of a move could not have them.
+/// The node that one task should leave. Tasks with cluster volumes or local data stay: the second task of a move could
+/// not have these.
 pub(super) fn plan_move(service: &Service, tasks: &Tasks, view: &View) -> Option<String> {
-    if tasks.iter().any(|task| !task.volumes.is_empty()) {
+    if tasks
+        .iter()
+        .any(|task| !task.volumes.is_empty() || DataSlot::of_task(view, task).is_some())
+    {
         return None;
     }
     let like = tasks.first()?;

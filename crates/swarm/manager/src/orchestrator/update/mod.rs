@@ -20,6 +20,7 @@ use skep_objects::timestamp::duration;
 use skep_store::TxError;
 
 pub use self::progress::UpdateProgress;
+use super::data_moves;
 use super::down_nodes::{self, Stay};
 use super::restart::StartWindow;
 use super::service::{self, Mode};
@@ -134,7 +135,7 @@ pub fn advance(
     if service.update_status.is_none() {
         service = begin(pass, &service)?;
     }
-    if wait_for_conversion(pass, &service)? {
+    if wait_for_copy(pass, &service)? {
         return Ok((None, Vec::new(), None));
     }
     let config = Config::of(&service);
@@ -158,8 +159,11 @@ pub fn advance(
 }
 
 /// Keeps the old task running while its volumes are copied. A failed copy pauses the update.
-fn wait_for_conversion(pass: &mut Pass<'_>, service: &Service) -> Result<bool, TxError> {
-    let Some((why, has_failed)) = update_blocker(pass.tx, service) else {
+fn wait_for_copy(pass: &mut Pass<'_>, service: &Service) -> Result<bool, TxError> {
+    let conversion = update_blocker(pass.tx, service);
+    let Some((why, has_failed)) =
+        conversion.or_else(|| data_moves::update_blocker(pass.tx, service))
+    else {
         return Ok(false);
     };
     pass.tx.edit_service(&service.id, |service| {

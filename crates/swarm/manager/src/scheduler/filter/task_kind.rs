@@ -27,7 +27,18 @@ impl TaskKind {
         is_ready(node) && self.refusal(node).is_none()
     }
 
-    pub(super) fn refusal(&self, node: &Node) -> Option<Refusal> {
+    #[must_use]
+    pub fn meets_constraints(&self, node: &Node) -> bool {
+        self.constraints.iter().all(|it| it.matches(node))
+    }
+
+    pub fn drop_constraints(&mut self) {
+        self.constraints.clear();
+    }
+
+    /// Why the node is not eligible, whatever its state and availability.
+    #[must_use]
+    pub fn refusal(&self, node: &Node) -> Option<Refusal> {
         if !self
             .plugins
             .iter()
@@ -35,11 +46,7 @@ impl TaskKind {
         {
             return Some(Refusal::Plugin);
         }
-        if !self
-            .constraints
-            .iter()
-            .all(|constraint| constraint.matches(node))
-        {
+        if !self.meets_constraints(node) {
             return Some(Refusal::Constraint);
         }
         if self.has_secret_variables && !skep_objects::jobs::supports_operations(node) {

@@ -3,16 +3,19 @@
 use std::time::Duration;
 
 use skep_objects::swarmkit::update_config::UpdateOrder;
-use skep_objects::swarmkit::{Service, TaskState};
-use skep_store::TxError;
+use skep_objects::swarmkit::{Service, Task, TaskState};
+use skep_store::{TxError, View};
 
 use super::UpdateProgress;
+use crate::data_location::slot::DataSlot;
 use crate::orchestrator::restart::{self, StartWindow};
+use crate::orchestrator::room::has_room;
 use crate::orchestrator::service::{self, Mode};
 use crate::orchestrator::slot::{self, SlotKey, Tasks};
 use crate::orchestrator::update::trace::newest_of;
 use crate::orchestrator::update::{Config, UpdatableSlots, is_outdated, is_task_outdated};
 use crate::pass::Pass;
+use crate::scheduler::requirements;
 
 impl UpdateProgress {
     /// Stops tasks that are no longer needed in slots with a new task.
@@ -102,8 +105,10 @@ impl UpdateProgress {
             .collect();
         if config.order == UpdateOrder::StartFirst && !old.is_empty() {
             let task = service::new_task(service, key, TaskState::Running, pass.tx, pass.now);
-            self.attempt(key, pass.tx.create_task(task)?.id.clone());
-            return Ok(None);
+            if !old.iter().any(|old| is_in_the_way(old, &task, pass.tx)) {
+                self.attempt(key, pass.tx.create_task(task)?.id.clone());
+                return Ok(None);
+            }
         }
         for task in &old {
             restart::stop(pass, &task.id)?;
@@ -112,4 +117,17 @@ impl UpdateProgress {
         self.attempt(key, id.clone());
         Ok(waits.map(|start| (id, start)))
     }
+}
+
+/// Whether the new task needs the old one's node for its data, and has no room beside it, as with a host port.
+fn is_in_the_way(old: &Task, new: &Task, view: &View) -> bool {
+    let data = DataSlot::of_task(view, new);
+    let needs_node = data.is_some_and(|it| it.uses.iter().any(|it| it.is_created));
+    let Some(node) = view.node(&old.node_id).filter(|_| needs_node) else {
+        return false;
+    };
+    // The new task has no ports yet.
+    let mut needs = requirements(new);
+    needs.demand.host_ports = requirements(old).demand.host_ports;
+    needs.kind.accepts(node) && !has_room(node, old, &needs, view)
 }

@@ -1,0 +1,17 @@
+//! Local volumes and directories on the leader: the link between the nodes and the manager's records.
+//!
+//! The scheduler and the orchestrator decide by those records (`skep_manager::local_data`).
+//!
+//! - `reports`: stores what nodes have, and how far their moves are.
+//! - `assignments`: what nodes are to copy and to look for.
+//! - `problems`: starts without data, and moves that fail.
+//! - `cleanup`: removes records that are no longer needed.
+
+mod assignments;
+mod cleanup;
+mod problems;
+mod reports;
+mod server;
+mod service;
+
+pub use service::LocalDataLeader;

@@ -1,0 +1,144 @@
+//! Reports slots that run without their data, moves, and services whose common volume is split over nodes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use skep_local_data::Phase;
+use skep_manager::local_data::{Claim, DataMove, DataSlot, describe, hostname};
+use skep_objects::DATA_LABEL;
+use skep_objects::problems::{Level, Problem, Subject, list};
+use skep_objects::swarmkit::Task;
+use skep_store::records::Record as _;
+use skep_store::{StoreObject as _, View};
+
+pub fn all(view: &View) -> Vec<Problem> {
+    let mut by_source: BTreeMap<String, Vec<(DataSlot, Claim)>> = BTreeMap::new();
+    for claim in Claim::all(view)
+        .flatten()
+        .filter_map(|it| it.effective(view))
+    {
+        if let Some(slot) = DataSlot::of_claim(view, &claim) {
+            by_source
+                .entry(claim.source.clone())
+                .or_default()
+                .push((slot, claim));
+        }
+    }
+    let claims = by_source.values().flatten();
+    let left = claims.filter_map(|(slot, claim)| left_behind(slot, claim));
+    let moves = DataMove::all(view)
+        .flatten()
+        .filter_map(|it| of_move(view, &it));
+    let splits = by_source
+        .iter()
+        .filter_map(|(source, users)| split(source, users));
+    left.chain(moves).chain(splits).collect()
+}
+
+/// What `service ps` shows for a task that runs.
+pub fn of_task(view: &View, task: &Task) -> Option<String> {
+    let slot = DataSlot::of_task(view, task)?;
+    let claims = slot.claims(view).ok()?;
+    let left = claims.iter().find_map(|(_, claim)| started_without(claim));
+    let moving = DataMove::of(view, &slot, &task.node_id).ok()?;
+    let lines: Vec<_> = left
+        .into_iter()
+        .chain(moving.map(|it| it.status(view)))
+        .collect();
+    (!lines.is_empty()).then(|| lines.join("; "))
+}
+
+fn started_without(claim: &Claim) -> Option<String> {
+    claim.left_on.first_key_value()?;
+    let hosts = list(claim.left_on.values().map(String::as_str));
+    Some(format!(
+        "started without {} on {hosts}",
+        describe(&claim.source)
+    ))
+}
+
+fn problem<'a>(
+    is_bad: bool,
+    source: String,
+    slots: impl IntoIterator<Item = &'a DataSlot>,
+) -> Problem {
+    let services = slots
+        .into_iter()
+        .map(|it| Subject::new("services", &it.service.id, it.service.name()));
+    Problem {
+        level: if is_bad { Level::Bad } else { Level::Odd },
+        check: "volumes".to_owned(),
+        source,
+        about: services.collect::<BTreeSet<_>>().into_iter().collect(),
+        ..Problem::default()
+    }
+}
+
+fn left_behind(slot: &DataSlot, claim: &Claim) -> Option<Problem> {
+    let (name, here, there) = (slot.name(), &claim.hostname, claim.left_on.values().next()?);
+    // Each of several replicas may have a volume that the others can replace.
+    let is_bad = slot.use_of(&claim.source)?.is_required || name == slot.service.name();
+    Some(Problem {
+        text: format!("{name} has {}", started_without(claim)?),
+        why: format!("it uses another one on {here}"),
+        advice: format!(
+            "choose the data that counts: `skep service move --no-copy {name} {there}` returns to the old data, and \
+             `skep service move --no-copy {name} {here}` keeps the new. Neither deletes anything"
+        ),
+        ..problem(is_bad, format!("data of {name}: {}", claim.source), [slot])
+    })
+}
+
+fn of_move(view: &View, moving: &DataMove) -> Option<Problem> {
+    let slots = moving.current_slots(view);
+    let name = slots
+        .first()
+        .filter(|_| moving.phase != Phase::Committed)?
+        .name();
+    let from = hostname(view, &moving.from);
+    let mut why = moving.status(view);
+    if moving.phase != Phase::Failed && moving.failures > 0 {
+        why = format!("{why}. The last attempt failed: {}", moving.last_failure);
+    }
+    let cancel = match moving.is_requested {
+        true => format!("`skep service move {name} {from}` cancels the move"),
+        false => "undoing the drain or the constraint cancels the move".to_owned(),
+    };
+    let advice = match moving.has_failed() {
+        true => format!(
+            "`skep service move {name} NODE` tries again, and with `--no-copy` uses whatever data NODE has; {cancel}"
+        ),
+        false => format!("keep {from} running until the move has ended"),
+    };
+    Some(Problem {
+        text: format!("The data of {name} is still on {from}"),
+        why,
+        advice,
+        ..problem(moving.has_failed(), format!("move of {name}"), &slots)
+    })
+}
+
+/// Services that all have constraints are apart on purpose, unless their label says otherwise.
+fn split(source: &str, users: &[(DataSlot, Claim)]) -> Option<Problem> {
+    let slots = || users.iter().map(|(slot, _)| slot);
+    let is_shared = slots().any(|it| it.use_of(source).is_some_and(|it| it.is_shared));
+    let is_free = |slot: &DataSlot| {
+        let task = slot.service.spec.as_ref().and_then(|it| it.task.as_ref());
+        task.and_then(|it| it.placement.as_ref())
+            .is_none_or(|it| it.constraints.is_empty())
+    };
+    let hosts: BTreeMap<_, _> = users
+        .iter()
+        .map(|(_, it)| (&it.node, &*it.hostname))
+        .collect();
+    let names: BTreeSet<_> = slots().map(|it| it.service.name()).collect();
+    let is_accident = names.len() > 1 && !source.starts_with('/') && slots().any(is_free);
+    (hosts.len() > 1 && (is_shared || is_accident)).then(|| Problem {
+        text: format!("The tasks of {} do not share {}", list(names.into_iter()), describe(source)),
+        why: format!("{} each have their own", list(hosts.into_values())),
+        advice: format!(
+            "to share it, bring them to one node with `skep service move --no-copy SERVICE NODE`. The label \
+             {DATA_LABEL}={source} keeps new tasks there"
+        ),
+        ..problem(false, format!("split of {source}"), slots())
+    })
+}

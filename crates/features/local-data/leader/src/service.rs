@@ -1,0 +1,119 @@
+//! Plugs the feature into the manager.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use skep_async_trait::async_trait;
+use skep_manager::local_data::{Claim, DataMove, Inventory, NodeVolume, PathSearch};
+use skep_manager::support::LeaderPart;
+use skep_manager::{LeaderService, Sessions, Term};
+use skep_objects::problems::Problem;
+use skep_objects::swarmkit::Task;
+use skep_rpc::skep_v1::{data_moves_server::DataMovesServer, local_data_server::LocalDataServer};
+use skep_store::records::{Record as _, UnreadableRecord};
+use skep_store::{Store, View};
+use skep_supervisor::{ServiceError, StatusHandle};
+use tokio::sync::watch;
+use tonic::service::RoutesBuilder;
+
+use crate::server::{Leading, Server};
+use crate::{assignments, cleanup, problems};
+
+const CLEANUP_INTERVAL: Duration = Duration::from_secs(10 * 60);
+
+/// Learns from the nodes where local data is, and tells them what to move.
+#[derive(Debug)]
+pub struct LocalDataLeader(LeaderPart<Leading>);
+
+impl Default for LocalDataLeader {
+    fn default() -> Self {
+        Self(LeaderPart::new("list of local volumes"))
+    }
+}
+
+#[async_trait]
+impl LeaderService for LocalDataLeader {
+    fn name(&self) -> &'static str {
+        "local data"
+    }
+
+    fn add_routes(&self, routes: &mut RoutesBuilder, sessions: &Sessions) {
+        let server = Server {
+            leading: self.0.clone(),
+            sessions: sessions.clone(),
+        };
+        routes.add_service(DataMovesServer::new(server.clone()));
+        routes.add_service(LocalDataServer::new(server));
+    }
+
+    fn begin_term(&self, store: &Store) {
+        self.0.set(Some(Arc::new(Leading {
+            store: store.clone(),
+            assignments: watch::Sender::new(assignments::all(&store.view())),
+        })));
+    }
+
+    fn end_term(&self) {
+        self.0.set(None);
+    }
+
+    async fn run(&self, term: &Term, status: &StatusHandle) -> Result<(), ServiceError> {
+        let leading = self.0.get()?;
+        tokio::select! {
+            () = term.stop.cancelled() => Ok(()),
+            () = publish(&leading) => Ok(()),
+            ended = clean_up(&term.store, status) => ended,
+        }
+    }
+
+    fn task_warning(&self, task: &Task) -> Option<String> {
+        problems::of_task(&self.0.get().ok()?.store.view(), task)
+    }
+
+    fn problems(&self, view: &View) -> Vec<Problem> {
+        problems::all(view)
+    }
+
+    fn unreadable_records(&self, view: &View) -> Vec<UnreadableRecord> {
+        let kinds = [
+            Claim::unreadable,
+            DataMove::unreadable,
+            Inventory::unreadable,
+            NodeVolume::unreadable,
+            PathSearch::unreadable,
+        ];
+        kinds.iter().flat_map(|of| of(view)).collect()
+    }
+}
+
+/// Keeps the assignments up to date, until the store is closed.
+async fn publish(leading: &Leading) {
+    let (_, mut events) = leading.store.watch();
+    loop {
+        let new = assignments::all(&leading.store.view());
+        if *leading.assignments.borrow() != new {
+            leading.assignments.send_replace(new);
+        }
+        loop {
+            match events.recv().await {
+                Some(it)
+                    if DataMove::name_in(&it)
+                        .or(PathSearch::name_in(&it))
+                        .is_some() =>
+                {
+                    break;
+                }
+                Some(_) => {}
+                None => return,
+            }
+        }
+    }
+}
+
+async fn clean_up(store: &Store, status: &StatusHandle) -> Result<(), ServiceError> {
+    loop {
+        store.update(cleanup::run).await?;
+        status.succeeded();
+        tokio::time::sleep(CLEANUP_INTERVAL).await;
+    }
+}

@@ -1,0 +1,108 @@
+//! What managers and nodes tell each other about local volumes and directories, as JSON.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+
+use serde::{Deserialize, Serialize};
+
+/// The most named volumes of one node that the managers store.
+pub const MAX_VOLUMES: usize = 5000;
+
+/// A node's volume or directory.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Content {
+    /// The last change of it or of its direct entries, in seconds since 1970.
+    pub modified: i64,
+    pub is_empty: bool,
+    /// A plugin or a file server has the files.
+    pub is_remote: bool,
+}
+
+/// The steps of a move. The managers decide when each begins.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Phase {
+    /// The tasks run on the source, which copies their volumes.
+    #[default]
+    Copying,
+    /// The tasks are stopping.
+    Stopping,
+    /// The source sends the last changes, and the target gives the copies their names.
+    Finishing,
+    /// The target's volumes are the valid ones. The source sets its own aside.
+    Committed,
+    /// The source's volumes are still the valid ones.
+    Failed,
+}
+
+/// How far the source is.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Progress {
+    /// It waits for other moves, or for the target's images.
+    #[default]
+    Preparing,
+    Copying {
+        sent_bytes: u64,
+        total_bytes: u64,
+    },
+    /// Only recent changes are missing.
+    Synced,
+    /// The target has exact copies on its disk.
+    Installed,
+    SetAside,
+    Failed(String),
+}
+
+/// A node's part in a move, as its source or its target.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MoveAssignment {
+    pub from: String,
+    pub to: String,
+    pub target_addr: SocketAddr,
+    pub phase: Phase,
+    pub volumes: BTreeSet<String>,
+    /// The images that the target needs, with their registry credentials.
+    pub images: BTreeMap<String, String>,
+    /// The sources of bind mounts, which must exist on the target.
+    pub paths: BTreeSet<String>,
+}
+
+/// All that the managers ask of a node.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Assignments {
+    /// By id. Each attempt has a new one.
+    pub moves: BTreeMap<String, MoveAssignment>,
+    /// The paths to look for, by the id of the search.
+    pub searches: BTreeMap<String, String>,
+}
+
+/// A message of a node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Report {
+    /// All named volumes, at the start of a session.
+    Inventory {
+        addr: SocketAddr,
+        volumes: BTreeMap<String, Content>,
+    },
+    /// One that has changed since, or was removed.
+    Volume {
+        name: String,
+        content: Option<Content>,
+    },
+    Path {
+        search: String,
+        path: String,
+        content: Option<Content>,
+    },
+    Move {
+        id: String,
+        progress: Progress,
+    },
+}
+
+/// The credentials stay out of logs.
+impl std::fmt::Debug for MoveAssignment {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "MoveAssignment({:?}, {:?})", self.volumes, self.phase)
+    }
+}

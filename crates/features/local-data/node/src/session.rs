@@ -1,0 +1,166 @@
+//! Receives the managers' assignments, and reports volumes, paths and the progress of moves.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use skep_agent::ManagerSession;
+use skep_local_data::{Assignments, Content, MAX_VOLUMES, Phase, Progress, Report};
+use skep_rpc::skep_v1::local_data_client::LocalDataClient;
+use tokio::task::{JoinSet, spawn_blocking};
+use tokio::time::{Instant, sleep_until, timeout};
+use tonic::Status;
+use tonic::transport::Channel;
+
+use crate::context::Context;
+use crate::{content, source, target};
+
+/// The managers give up a move whose source is silent.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(30);
+const REPORT_TIMEOUT: Duration = Duration::from_secs(60);
+
+type Ended = Result<Infallible, Status>;
+
+pub async fn run(context: &Arc<Context>, session: &ManagerSession) -> Ended {
+    tokio::select! {
+        ended = listen(context, session) => ended,
+        ended = report(context, &session.channel) => ended,
+    }
+}
+
+async fn send(channel: &Channel, report: Report) -> Result<(), Status> {
+    let mut client = LocalDataClient::new(channel.clone());
+    let call = client.report(serde_json::to_vec(&report).map_err(internal)?);
+    let answer = timeout(REPORT_TIMEOUT, call).await;
+    answer
+        .map_err(|_| Status::deadline_exceeded("the managers do not answer"))?
+        .map(drop)
+}
+
+fn internal(error: impl ToString) -> Status {
+    Status::internal(error.to_string())
+}
+
+async fn listen(context: &Arc<Context>, session: &ManagerSession) -> Ended {
+    let mut client = LocalDataClient::new(session.channel.clone());
+    let mut stream = client.watch(session.id.clone()).await?.into_inner();
+    let (mut asked, mut lookups) = (BTreeSet::new(), JoinSet::new());
+    loop {
+        let text = tokio::select! {
+            text = stream.message() => text?.ok_or_else(|| Status::unavailable("the manager has ended the stream"))?,
+            Some(answer) = lookups.join_next() => {
+                send(&session.channel, answer.map_err(internal)?).await?;
+                continue;
+            }
+        };
+        let assignments: Assignments = serde_json::from_slice(&text).map_err(internal)?;
+        asked.retain(|it| assignments.searches.contains_key(it));
+        for (search, path) in assignments.searches.clone() {
+            // A file server that hangs delays only its own path.
+            if asked.insert(search.clone()) {
+                lookups.spawn_blocking(move || Report::Path {
+                    content: content::of_path(path.as_ref()),
+                    search,
+                    path,
+                });
+            }
+        }
+        apply(context, assignments);
+    }
+}
+
+fn apply(context: &Arc<Context>, assignments: Assignments) {
+    let moves = assignments.moves.clone();
+    context.assignments.send_replace(assignments);
+    for (id, assignment) in moves {
+        let (context, is_source) = (
+            Arc::clone(context),
+            assignment.from == context.identity.node_id(),
+        );
+        let is_new = !context.progress.borrow().contains_key(&id);
+        match (is_source, assignment.phase == Phase::Failed) {
+            (true, false) if is_new => {
+                context
+                    .progress
+                    .send_modify(|all| drop(all.insert(id.clone(), Progress::Preparing)));
+                tokio::spawn(source::run(context, id, assignment));
+            }
+            (false, true) => drop(spawn_blocking(move || {
+                target::withdraw(&context, &id, &assignment)
+            })),
+            _ => {}
+        }
+    }
+}
+
+async fn describe(
+    context: &Arc<Context>,
+    names: Option<BTreeSet<String>>,
+) -> Result<BTreeMap<String, Option<Content>>, Status> {
+    let context = Arc::clone(context);
+    let described = spawn_blocking(move || {
+        let (volumes, _renaming) = (context.engine.volumes(), context.renaming.lock());
+        let names = names.unwrap_or_else(|| volumes.names()).into_iter();
+        names
+            .map(|name| (name.clone(), content::of_volume(volumes, &name)))
+            .collect()
+    });
+    described.await.map_err(internal)
+}
+
+/// One loop sends both, so that the managers know that a volume is gone when they hear that it is set aside.
+async fn report(context: &Arc<Context>, channel: &Channel) -> Ended {
+    let (mut changes, mut progress) = (
+        context.engine.volumes().changes(),
+        context.progress.subscribe(),
+    );
+    let all = describe(context, None).await?.into_iter();
+    let mut volumes: BTreeMap<_, _> = all.filter_map(|(name, it)| Some((name, it?))).collect();
+    send(
+        channel,
+        Report::Inventory {
+            addr: context.addr,
+            volumes: volumes.clone(),
+        },
+    )
+    .await?;
+    context.status.succeeded();
+    let (mut changed, mut sent) = (BTreeSet::new(), BTreeMap::new());
+    let mut heartbeat = Instant::now() + HEARTBEAT_INTERVAL;
+    loop {
+        let moves = progress.borrow_and_update().clone();
+        while !changes.is_empty() {
+            // After a gap the session's next attempt begins with all volumes.
+            changed.insert(changes.try_recv().map_err(internal)?);
+        }
+        for (name, content) in describe(context, Some(std::mem::take(&mut changed))).await? {
+            let before = match content {
+                Some(content) => volumes.insert(name.clone(), content),
+                None => volumes.remove(&name),
+            };
+            if volumes.len() > MAX_VOLUMES {
+                return Err(Status::resource_exhausted(format!(
+                    "the node has more than {MAX_VOLUMES} named volumes"
+                )));
+            }
+            if before != content {
+                send(channel, Report::Volume { name, content }).await?;
+            }
+        }
+        for (id, progress) in moves.clone() {
+            if sent.get(&id) != Some(&progress) {
+                send(channel, Report::Move { id, progress }).await?;
+            }
+        }
+        sent = moves;
+        tokio::select! {
+            name = changes.recv() => drop(changed.insert(name.map_err(internal)?)),
+            _ = progress.changed() => {}
+            () = sleep_until(heartbeat), if !sent.is_empty() => {
+                heartbeat = Instant::now() + HEARTBEAT_INTERVAL;
+                sent.clear();
+            }
+        }
+    }
+}

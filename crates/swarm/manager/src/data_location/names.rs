@@ -1,0 +1,52 @@
+//! The names of records, which serve as their index, and of data in messages.
+
+use std::fmt::Write as _;
+
+use sha2::{Digest as _, Sha256};
+use skep_objects::swarmkit::Resource;
+use skep_store::View;
+use skep_store::records::{Record, UnreadableRecord, decode};
+
+use crate::volumes::replicated::host;
+
+pub type Read<T> = Result<T, UnreadableRecord>;
+
+/// How the names of one kind of records about a source begin. Those names ignore case, unlike volumes and paths.
+pub(super) fn prefix(kind: &str, source: &str) -> String {
+    let mut name = format!("{kind}/");
+    for byte in &Sha256::digest(source)[..16] {
+        let _ = write!(name, "{byte:02x}");
+    }
+    name + "/"
+}
+
+/// Reads only the records that it returns.
+pub(super) fn with_prefix<T: Record>(view: &View, prefix: &str) -> Read<Vec<T>> {
+    let found = view.by_id_prefix::<Resource>(prefix);
+    found.map(|it| decode(it)).collect()
+}
+
+pub(super) fn count(view: &View, prefix: &str, at_most: usize) -> usize {
+    view.by_id_prefix::<Resource>(prefix).take(at_most).count()
+}
+
+/// A source is the name of a volume, or an absolute path.
+#[must_use]
+pub fn is_path(source: &str) -> bool {
+    source.starts_with('/')
+}
+
+/// `volume data` or `directory /srv/data`.
+#[must_use]
+pub fn describe(source: &str) -> String {
+    match is_path(source) {
+        true => format!("directory {source}"),
+        false => format!("volume {source}"),
+    }
+}
+
+/// The node's id if it was removed.
+#[must_use]
+pub fn hostname<'a>(view: &'a View, node: &'a str) -> &'a str {
+    view.node(node).map_or(node, |it| host(it))
+}
