@@ -1,5 +1,6 @@
 //! The commands: one file per noun, one function per verb.
 
+mod all_nodes;
 mod backup;
 mod build;
 mod certificate;

@@ -3,22 +3,18 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use futures::StreamExt as _;
 use serde_json::Value;
-use skep_client::{Client, escape, filters, url};
+use skep_client::{filters, url};
 
 use super::change::print_deleted;
 use super::list::{items_of, path_of};
-use crate::cmd::objects::{each, text};
+use crate::cmd::all_nodes::{NODE_TIMEOUT, ask_all, refuse, warn};
+use crate::cmd::objects::each;
 use crate::context::Context;
 use crate::error::CliError;
 use crate::grammar::Matches;
-use crate::output::{Format, Item, List, natural_cmp};
+use crate::output::{Format, Item, List};
 
-/// Nodes that are asked at the same time.
-const MAX_ASKED: usize = 16;
-/// How long a node may take to say what it has.
-const NODE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long it may take to remove an image, which can have many files.
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -29,62 +25,6 @@ const COLUMNS: [(&str, &str); 5] = [
     ("SIZE", "Size"),
     ("NODES", "Nodes"),
 ];
-
-struct Node {
-    id: String,
-    hostname: String,
-}
-
-/// A node with its answer.
-type NodeAnswer = (Node, Result<Value, CliError>);
-
-/// Asks the engines of all nodes the same; gives their answers by host name.
-async fn ask_all(
-    client: &Client,
-    method: http::Method,
-    path: &str,
-    limit: Duration,
-) -> Result<Vec<NodeAnswer>, CliError> {
-    let nodes = client.get("/nodes").await?;
-    let nodes = nodes.as_array().into_iter().flatten().map(|node| Node {
-        id: text(node, "/ID").to_owned(),
-        hostname: text(node, "/Description/Hostname").to_owned(),
-    });
-    // Made before they are streamed: a closure over references is not general enough to be sent.
-    let mut asked = Vec::new();
-    for node in nodes.collect::<Vec<_>>() {
-        let method = method.clone();
-        asked.push(async move {
-            let path = format!("/nodes/{}/engine{path}", escape(&node.id));
-            let answer = client.json(method, &path, None);
-            let late = || CliError::new("the node did not respond");
-            let answer = tokio::time::timeout(limit, answer).await;
-            (node, answer.unwrap_or_else(|_| Err(late())))
-        });
-    }
-    let mut answers: Vec<NodeAnswer> = futures::stream::iter(asked)
-        .buffer_unordered(MAX_ASKED)
-        .collect()
-        .await;
-    answers.sort_by(|(one, _), (other, _)| natural_cmp(&one.hostname, &other.hostname));
-    Ok(answers)
-}
-
-fn warn(context: &Context, node: &Node, error: &CliError) {
-    let (host, why) = (&node.hostname, &error.message);
-    context.warn(&format!("WARNING: node {host}: {why}"));
-}
-
-/// Refuses flags that do nothing for several nodes.
-fn refuse(matches: &Matches, flags: &[&str]) -> Result<(), CliError> {
-    match flags.iter().find(|flag| matches.given(flag)) {
-        Some(flag) => {
-            let why = format!("--{flag} is not supported with --swarm");
-            Err(CliError::new(why))
-        }
-        None => Ok(()),
-    }
-}
 
 /// Which node has which images. One name that leads to several images has several rows.
 pub(super) async fn ls(context: &Context, matches: &Matches) -> Result<(), CliError> {

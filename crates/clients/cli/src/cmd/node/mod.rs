@@ -8,7 +8,7 @@ use skep_client::{escape, url};
 
 use self::list::ls;
 use super::objects::{TemplateRules, each, inspect, text};
-use super::service::{given_filters, print_tasks};
+use super::service::{given_filters, print_tasks, warn_of_remaining_data};
 use crate::cmd::versioned::Update;
 use crate::context::Context;
 use crate::error::{CliError, join};
@@ -164,6 +164,9 @@ async fn update(context: &Context, matches: &Matches) -> Result<(), CliError> {
     })
     .await?;
     println!("{}", matches.arg(0));
+    if crate::program::is_skep() && matches.text("availability").eq_ignore_ascii_case("drain") {
+        warn_of_remaining_data(context, matches.arg(0)).await;
+    }
     Ok(())
 }
 

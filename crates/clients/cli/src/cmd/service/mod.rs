@@ -9,6 +9,7 @@ pub(crate) mod image_digest;
 mod inspect;
 mod list;
 mod logs;
+mod move_data;
 mod pretty;
 mod progress;
 mod references;
@@ -23,6 +24,7 @@ mod values;
 pub(super) use self::create::{is_applied, not_updated, stored_auth, unpinned, warnings};
 pub(super) use self::extras::set_strategy;
 pub(super) use self::list::print_services;
+pub(super) use self::move_data::warn_of_remaining_data;
 pub(super) use self::progress::{Rollback, wait};
 pub(super) use self::tasks::{given_filters, print_tasks};
 pub(super) use self::values::tagged;
@@ -108,6 +110,16 @@ pub(super) const COMMANDS: &[Command] = &[
         stops_at_argument: false,
         flags: "-d, --detach\n-q, --quiet",
         run: |context, matches| Box::pin(update::rebalance(context, matches)),
+    },
+    Command {
+        path: "service move",
+        aliases: &[],
+        usage: "[OPTIONS] SERVICE[.SLOT] NODE",
+        about: "Move a service's task to another node, with its local volumes",
+        arity: Arity::Exactly(2),
+        stops_at_argument: false,
+        flags: "-d, --detach\n--no-copy",
+        run: |context, matches| Box::pin(move_data::run(context, matches)),
     },
     Command {
         path: "service history",

@@ -2,6 +2,7 @@
 
 mod backup;
 mod cluster;
+mod swarm;
 
 use serde_json::{Value, json};
 use skep_client::escape;
@@ -51,7 +52,7 @@ pub(super) const COMMANDS: &[Command] = &[
         "[OPTIONS]",
         "Show the volumes",
         Arity::None,
-        "--cluster @1.42\n-f, --filter filter\n--format string\n-q, --quiet",
+        "--cluster @1.42\n-f, --filter filter\n--format string\n-q, --quiet\n--swarm",
         |c, m| Box::pin(ls(c, m)),
     ),
     command(
@@ -187,6 +188,9 @@ pub(super) fn item(volume: &Value) -> Item {
 }
 
 async fn ls(context: &Context, matches: &Matches) -> Result<(), CliError> {
+    if matches.flag("swarm") {
+        return swarm::ls(context, matches).await;
+    }
     if !matches.flag("cluster") {
         return listing::list(context, matches, &LISTING).await;
     }

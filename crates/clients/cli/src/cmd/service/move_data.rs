@@ -1,0 +1,307 @@
+//! `service move`, and the notice about data that a drained node still has.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use skep_client::{escape, filters, url};
+use skep_objects::jobs::SCHEDULED_MESSAGE;
+use skep_objects::local_data::{MoveRequest, SlotData};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::cmd::objects::text;
+use crate::context::Context;
+use crate::error::CliError;
+use crate::grammar::Matches;
+
+/// The API has no events for moves and tasks.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// How long a request is repeated while the managers are unavailable.
+const MANAGER_TIMEOUT: Duration = Duration::from_secs(120);
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(30 * 60);
+/// A program that cannot use its data usually exits within this time.
+const MONITOR_PERIOD: Duration = Duration::from_secs(5);
+const NOTICE_TIMEOUT: Duration = Duration::from_secs(10);
+
+struct Move {
+    service_id: String,
+    node_id: String,
+    slot: Option<u64>,
+    /// Tasks that had failed before the move.
+    failed_before: Vec<Value>,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+enum Progress {
+    Waiting(String),
+    Running,
+    NeedsNoTask,
+    Failed(String),
+}
+
+impl Move {
+    async fn tasks(&self, context: &Context) -> Result<Vec<Value>, CliError> {
+        let filter = filters(&[format!("service={}", self.service_id)])?;
+        let tasks = request(context, &url("/tasks", &[("filters", &filter)]), None).await?;
+        Ok(tasks.as_array().cloned().unwrap_or_default())
+    }
+
+    async fn follow(&self, context: &Context) -> Result<(), CliError> {
+        let (mut last, mut since) = (None, Instant::now());
+        loop {
+            let data = data_of(context, &self.service_id).await?;
+            let service = request(context, &format!("/services/{}", self.service_id), None).await?;
+            let progress = self.progress(data, &service, &self.tasks(context).await?);
+            let is_new = last.as_ref() != Some(&progress);
+            if is_new {
+                since = Instant::now();
+            }
+            match &progress {
+                Progress::Failed(why) => return Err(CliError::new(why)),
+                Progress::NeedsNoTask => return Ok(()),
+                Progress::Running if since.elapsed() >= MONITOR_PERIOD => return Ok(()),
+                Progress::Running if is_new => println!("verifying that the task is stable"),
+                Progress::Waiting(status) if is_new => println!("{status}"),
+                Progress::Waiting(status) if since.elapsed() >= PROGRESS_TIMEOUT => {
+                    return Err(CliError::new(format!(
+                        "the move makes no progress, and continues in the background: {status}"
+                    )));
+                }
+                Progress::Running | Progress::Waiting(_) => {}
+            }
+            last = Some(progress);
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    fn progress(&self, mut data: Vec<SlotData>, service: &Value, tasks: &[Value]) -> Progress {
+        data.retain(|it| self.slot.is_none_or(|slot| slot == it.slot));
+        if let Some(failed) = data.iter().find(|it| it.move_failed) {
+            return Progress::Failed(failed.move_status.clone());
+        }
+        let statuses = data.iter().map(|it| it.move_status.as_str());
+        let statuses: BTreeSet<&str> = statuses.filter(|it| !it.is_empty()).collect();
+        if !statuses.is_empty() {
+            return Progress::Waiting(Vec::from_iter(statuses).join("; "));
+        }
+        if let Some(other) = data.iter().find(|it| it.node_id != self.node_id) {
+            let (source, host) = (&other.source, &other.hostname);
+            return Progress::Failed(format!("the move was cancelled: {source} is on {host}"));
+        }
+        if data.is_empty() {
+            return Progress::Failed("the service no longer has local data".to_owned());
+        }
+        self.task_progress(&data, service, tasks)
+    }
+
+    fn task_progress(&self, data: &[SlotData], service: &Value, tasks: &[Value]) -> Progress {
+        let replicas = service["Spec"]["Mode"]["Replicated"]["Replicas"]
+            .as_u64()
+            .unwrap_or(0);
+        if replicas == 0 || text(service, "/UpdateStatus/Message").starts_with(SCHEDULED_MESSAGE) {
+            return Progress::NeedsNoTask;
+        }
+        let is_moved = |task: &&Value| data.iter().any(|it| task["Slot"] == it.slot);
+        let is_there = |task: &Value| task["NodeID"] == self.node_id;
+        let mut failed = tasks.iter().filter(is_moved).filter(|it| has_failed(it));
+        if let Some(task) =
+            failed.find(|it| is_there(it) && !self.failed_before.contains(&it["ID"]))
+        {
+            let error = text(task, "/Status/Err");
+            return Progress::Failed(format!("the data was moved, but the task failed: {error}"));
+        }
+        let live = || {
+            tasks
+                .iter()
+                .filter(|it| matches!(text(it, "/DesiredState"), "ready" | "running"))
+        };
+        let runs_there = |task: &Value| is_there(task) && task["Status"]["State"] == "running";
+        if let Some(task) = live().filter(is_moved).find(|it| !runs_there(it)) {
+            let (state, error) = (text(task, "/Status/State"), text(task, "/Status/Err"));
+            let status = format!("waiting for the task: {state} {error}");
+            return Progress::Waiting(status.trim_end().to_owned());
+        }
+        // A slot keeps its data when the service is scaled down.
+        let slots: BTreeSet<_> = live().map(|it| it["Slot"].as_u64()).collect();
+        let all_run = data.iter().all(|it| slots.contains(&Some(it.slot)));
+        if !all_run && (slots.len() as u64) < replicas {
+            Progress::Waiting("waiting for the task".to_owned())
+        } else if live().any(|it| is_moved(&it)) {
+            Progress::Running
+        } else {
+            Progress::NeedsNoTask
+        }
+    }
+}
+
+pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
+    let (shown, host) = (matches.arg(0), matches.arg(1));
+    let with_slot = shown
+        .rsplit_once('.')
+        .and_then(|(name, slot)| Some((name, Some(slot.parse().ok()?))));
+    let (name, slot) = with_slot.unwrap_or((shown, None));
+    // These fail at once if the daemon is not a manager.
+    let service = context
+        .client
+        .get(&format!("/services/{}", escape(name)))
+        .await?;
+    let node = context
+        .client
+        .get(&format!("/nodes/{}", escape(host)))
+        .await?;
+    let mut wanted = Move {
+        service_id: text(&service, "/ID").to_owned(),
+        node_id: text(&node, "/ID").to_owned(),
+        slot,
+        failed_before: Vec::new(),
+    };
+    let failed = wanted.tasks(context).await?.into_iter().filter(has_failed);
+    wanted.failed_before = failed.map(|mut it| it["ID"].take()).collect();
+    let body = MoveRequest {
+        node: wanted.node_id.clone(),
+        slot,
+        no_copy: matches.flag("no-copy"),
+    };
+    let path = format!("/services/{}/move", wanted.service_id);
+    request(context, &path, Some(&json!(body)))
+        .await
+        .map_err(|error| match error.reason() {
+            "page not found" => CliError::new("this manager cannot move data: upgrade it first"),
+            _ => error,
+        })?;
+    if matches.flag("detach") {
+        println!("{shown}");
+        return Ok(());
+    }
+    tokio::select! {
+        result = wanted.follow(context) => result?,
+        _ = tokio::signal::ctrl_c() => {
+            return Err(CliError::new("the move continues in the background").with_code(130));
+        }
+    }
+    println!("{shown} is on {host}");
+    Ok(())
+}
+
+/// A drain returns at once, and its user may be about to turn the node off.
+pub(in crate::cmd) async fn warn_of_remaining_data(context: &Context, node: &str) {
+    let why = match timeout(NOTICE_TIMEOUT, print_remaining_data(context, node)).await {
+        Ok(Ok(())) => return,
+        Ok(Err(error)) => error.message,
+        Err(_) => "timeout".to_owned(),
+    };
+    eprintln!("WARNING: cannot check whether {node} still has data of services: {why}");
+}
+
+async fn print_remaining_data(context: &Context, host: &str) -> Result<(), CliError> {
+    let node = request(context, &format!("/nodes/{}", escape(host)), None).await?;
+    let services = request(context, "/services", None).await?;
+    for service in services.as_array().into_iter().flatten() {
+        if service["Spec"]["TaskTemplate"]["ContainerSpec"]["Mounts"].is_null() {
+            continue;
+        }
+        let data = match data_of(context, text(service, "/ID")).await {
+            // dockerd and earlier releases move nothing.
+            Err(error) if matches!(error.status, Some(404 | 501)) => continue,
+            data => data?,
+        };
+        let name = text(service, "/Spec/Name");
+        for it in data.iter().filter(|it| node["ID"] == it.node_id) {
+            let status = match it.move_status.as_str() {
+                "" => String::new(),
+                status => format!(" ({status})"),
+            };
+            eprintln!(
+                "{} of {name}.{} is still on {host}{status}. Check 'skep service ps {name}' before you turn the node off.",
+                it.source, it.slot
+            );
+        }
+    }
+    Ok(())
+}
+
+fn has_failed(task: &Value) -> bool {
+    matches!(text(task, "/Status/State"), "failed" | "rejected")
+}
+
+async fn data_of(context: &Context, id: &str) -> Result<Vec<SlotData>, CliError> {
+    let data = request(context, &format!("/services/{id}/data"), None).await?;
+    serde_json::from_value(data)
+        .map_err(|error| CliError::new(format!("read the data of service {id}: {error}")))
+}
+
+/// A GET, or a POST of `body`, that is repeated during an election or a restart of the daemon.
+async fn request(context: &Context, path: &str, body: Option<&Value>) -> Result<Value, CliError> {
+    let mut last = CliError::new("the manager did not respond");
+    let attempts = async {
+        loop {
+            let answer = match body {
+                Some(body) => context.client.post(path, body).await,
+                None => context.client.get(path).await,
+            };
+            match answer {
+                Err(error) if matches!(error.status, None | Some(500 | 502..=504)) => last = error,
+                answer => return answer,
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    };
+    let answer = timeout(MANAGER_TIMEOUT, attempts).await;
+    answer.unwrap_or(Err(last))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Progress::{Failed, NeedsNoTask, Running, Waiting};
+    use super::*;
+
+    /// Of a move to `b`. A task is its id, slot, node and state.
+    fn progress(
+        node: &str,
+        status: &str,
+        replicas: u64,
+        tasks: &[(&str, u64, &str, &str)],
+    ) -> Progress {
+        let wanted = Move {
+            service_id: String::new(),
+            node_id: "b".to_owned(),
+            slot: None,
+            failed_before: vec!["old".into()],
+        };
+        let data = SlotData {
+            slot: 1,
+            node_id: node.to_owned(),
+            move_status: status.to_owned(),
+            move_failed: status == "disk full",
+            ..SlotData::default()
+        };
+        let tasks = tasks.iter().map(|(id, slot, node, state)| {
+            let desired = if *state == "failed" { "shutdown" } else { "running" };
+            json!({"ID": id, "Slot": slot, "NodeID": node, "DesiredState": desired, "Status": {"State": state}})
+        });
+        let service = json!({"Spec": {"Mode": {"Replicated": {"Replicas": replicas}}}});
+        wanted.progress(vec![data], &service, &Vec::from_iter(tasks))
+    }
+
+    #[test]
+    fn a_move_succeeds_only_with_its_data_and_its_task_on_the_node() {
+        let runs = ("t", 1, "b", "running");
+        assert_eq!(progress("a", "copying", 1, &[]), Waiting("copying".into()));
+        assert_eq!(
+            progress("a", "disk full", 1, &[]),
+            Failed("disk full".into())
+        );
+        assert!(matches!(progress("a", "", 1, &[runs]), Failed(_)));
+        let moved = |tasks: &[_]| progress("b", "", 1, tasks);
+        assert!(matches!(moved(&[]), Waiting(_)));
+        assert!(matches!(moved(&[("t", 1, "a", "running")]), Waiting(_)));
+        assert!(matches!(moved(&[("t", 1, "b", "starting")]), Waiting(_)));
+        assert!(matches!(
+            moved(&[("new", 1, "b", "failed"), runs]),
+            Failed(_)
+        ));
+        assert_eq!(moved(&[("old", 1, "b", "failed"), runs]), Running);
+        assert_eq!(moved(&[("t", 2, "a", "running")]), NeedsNoTask);
+        assert_eq!(progress("b", "", 0, &[]), NeedsNoTask);
+    }
+}
