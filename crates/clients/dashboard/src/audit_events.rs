@@ -125,6 +125,16 @@ pub(crate) fn describe(
         [id, "update"] if *kind == "services" => {
             service_change(&name_of(before, &[id]), &before["Spec"], body, query)
         }
+        [id, "move"] => {
+            let node = body["Node"].as_str().unwrap_or_default();
+            let with = if body["NoCopy"] == true {
+                "without"
+            } else {
+                "with"
+            };
+            let name = name_of(before, &[id]);
+            format!("moved the {noun} {name} to the node {node}, {with} its data")
+        }
         [id, "update"] if *kind == "nodes" => node_change(&name_of(before, &[id]), before, body),
         [name @ .., verb] => match VERBS.iter().find(|(known, _)| known == verb) {
             Some((_, done)) => format!("{done} the {noun} {}", name_of(before, name)),
@@ -302,6 +312,11 @@ mod tests {
                 "services/create",
                 json!({"Name": "new"}),
                 "created the service new",
+            ),
+            (
+                "services/x/move",
+                json!({"Node": "b", "NoCopy": true}),
+                "moved the service site to the node b, without its data",
             ),
             (
                 "services/x/rebalance",

@@ -7,6 +7,9 @@ use http::Method;
 use crate::request_path::RequestPath;
 use crate::roles::Role;
 
+/// It changes nothing, and is a POST only because it has a body.
+pub(crate) const PLAN: &str = "POST services/plan";
+
 const VIEWER: &[&str] = &[
     "GET _ping",
     "HEAD _ping",
@@ -22,9 +25,11 @@ const VIEWER: &[&str] = &[
     "GET nodes/*",
     "GET services",
     "GET services/*",
+    "GET services/*/data",
     "GET services/*/logs",
     "GET services/*/names",
     "GET services/*/runs",
+    PLAN,
     "GET routes",
     "GET routes/traffic",
     "GET certificates",
@@ -58,6 +63,7 @@ const OPERATOR: &[&str] = &[
     "POST services/create",
     "POST services/*/update",
     "POST services/*/check-image",
+    "POST services/*/move",
     "POST services/*/rebalance",
     "POST services/*/run",
     "POST services/*/attach",
@@ -231,10 +237,11 @@ impl EngineRoute {
         self.name.contains("/*")
     }
 
-    /// Whether the body is the JSON of an object to create or update.
+    /// Whether the body is the JSON of an object to create or update, or of a move.
     pub(crate) fn has_spec(&self) -> bool {
         let is_write = self.name.ends_with("/create") || self.name.ends_with("/update");
-        is_write && !matches!(self.kind(), "images" | "plugins")
+        (is_write && !matches!(self.kind(), "images" | "plugins"))
+            || self.name == "POST services/*/move"
     }
 }
 
@@ -259,6 +266,9 @@ mod tests {
             (Method::GET, "swarm/unlockkey", Some(Admin)),
             (Method::POST, "swarm/backup", Some(Admin)),
             (Method::POST, "services/web/update", Some(Operator)),
+            (Method::POST, "services/web/move", Some(Operator)),
+            (Method::POST, "services/plan", Some(Viewer)),
+            (Method::POST, "services/plan/update", Some(Operator)),
             (Method::POST, "nodes/n/update", Some(Admin)),
             (Method::DELETE, "nodes/n", Some(Admin)),
             (Method::POST, "swarm/leave", Some(Admin)),
@@ -278,6 +288,6 @@ mod tests {
             assert_eq!(route.map(|route| route.role), role, "{method} {path}");
         }
         let reads = |route: &&str| route.starts_with("GET ") || route.starts_with("HEAD ");
-        assert!(VIEWER.iter().all(reads));
+        assert!(VIEWER.iter().filter(|it| **it != PLAN).all(reads));
     }
 }

@@ -188,7 +188,8 @@ impl PageRequest {
             return Ok(json_answer(answer));
         }
         let is_config = route.kind() == "configs";
-        let is_audited = (is_change(&method) && route.name != "POST services/*/heartbeat")
+        let is_audited = (is_change(&method)
+            && !["POST services/*/heartbeat", crate::engine_routes::PLAN].contains(&route.name))
             || route.name == "GET containers/**/archive";
         let object = audit_events::object_path(path);
         // The object of an upgrade is its node.

@@ -158,7 +158,9 @@ fn no_response_to_a_viewer_contains_a_secret() {
     ps_options_need_an_operator(&planted, &viewer, &operator);
     a_plan_checks_no_new_image(&planted, &viewer);
 
-    let body = json!({"name": "shop", "text": stack_file(&planted.image)});
+    // Both a stack and a service's spec.
+    let task = json!({"ContainerSpec": {"Image": planted.image, "Env": ["A=secret://password"]}});
+    let body = json!({"name": "shop", "text": stack_file(&planted.image), "TaskTemplate": task});
     for (route, parameters) in skep_dashboard::viewer_routes() {
         let (method, pattern) = route.split_once(' ').unwrap();
         let mut responses = Vec::new();

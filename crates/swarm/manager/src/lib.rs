@@ -75,7 +75,9 @@ pub mod support {
     pub use crate::node_change::affects_tasks;
     pub use crate::orchestrator::Hold;
     pub use crate::orchestrator::scheduled::reads_cronjob_labels;
-    pub use crate::orchestrator::service::{Mode, availability, is_down, meets_constraints};
+    pub use crate::orchestrator::service::{
+        Mode, availability, is_dirty, is_down, meets_constraints,
+    };
     pub use crate::orchestrator::slot::{SlotKey, is_live, is_over};
     pub use crate::scheduler::feasibility::Feasibility;
     pub use crate::versions::{newest_config, newest_secret, newest_secret_of};

@@ -17,6 +17,7 @@ pub mod lookup;
 pub mod networks;
 mod nodes;
 mod pin;
+mod plan;
 mod port_forward;
 mod proxy;
 mod rebalance;

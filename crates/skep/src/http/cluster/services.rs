@@ -25,6 +25,7 @@ pub async fn route(call: Call, path: &[&str]) -> Result<Response> {
     match (call.method().as_str(), path) {
         ("GET", ["services"]) => list(&call).await,
         ("POST", ["services", "create"]) => create(call).await,
+        ("POST", ["services", "plan"]) => super::plan::service(call).await,
         ("GET", ["services", id]) => inspect(&call, id).await,
         ("DELETE", ["services", id]) => remove(&call, id).await,
         ("POST", ["services", id, "update"]) => update(call, id).await,
