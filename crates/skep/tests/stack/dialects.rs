@@ -27,6 +27,8 @@ fn a_running_stack_keeps_its_values_whichever_command_deploys_it() {
         by_link("compose.yml"),
         site.skep("stack deploy -d -c FILES/s.yml s"),
         site.skep("stack deploy -d -c FILES/compose.yml s"),
+        site.skep("stack deploy -d --profile p -c FILES/s.yml s"),
+        site.skep("stack deploy -d --env-file FILES/a.env -c FILES/s.yml s"),
     ] {
         let error = output.refused();
         assert!(
@@ -49,18 +51,31 @@ fn a_running_stack_keeps_its_values_whichever_command_deploys_it() {
         assert_eq!(variables(), "[PW=pa]", "{file}");
     }
     site.write("version.yml", &format!("version: '3.8'\n{FILE}"));
-    assert!(
-        site.skep("stack deploy -d -c FILES/version.yml s")
-            .refused()
-            .contains("variable PW")
-    );
+    site.skep("stack deploy -d -c FILES/version.yml s").ok();
+    assert_eq!(variables(), "[PW=pa]");
+    // As an earlier release has deployed it.
+    site.docker("service update -d --label-rm skep.stack.dialect s_a")
+        .ok();
     site.write("a.env", "PW='second'\n");
     by_link("s.yml").ok();
     assert_eq!(variables(), "[PW=second]");
-    // Without the mount, nothing shows how the next value is meant.
-    site.write("s.yml", &FILE.replace("'/a:/a'", ""));
+    // Without the mount, only the label shows how the next value is meant.
+    let plain = FILE.replace("'/a:/a'", "");
+    site.write("s.yml", &plain);
     site.write("a.env", "PW='third'\n");
-    assert!(by_link("s.yml").refused().contains("variable PW"));
-    site.skep("stack deploy -d -c FILES/s.yml s").ok();
+    by_link("s.yml").ok();
     assert_eq!(variables(), "[PW=third]");
+
+    site.write("a.env", "PW=plain\n");
+    site.write(
+        "s.yml",
+        &plain.replace("deploy:", "tmpfs: [/t], privileged: true, deploy:"),
+    );
+    site.docker("stack deploy -d -c FILES/s.yml s").ok();
+    by_link("s.yml").ok();
+    site.write("a.env", "PW=ed$ited\n");
+    let error = site.skep("stack deploy -d -c FILES/s.yml s").refused();
+    for setting in ["mount /t of", "privileged of", "variable PW of"] {
+        assert!(error.contains(setting), "{error}");
+    }
 }

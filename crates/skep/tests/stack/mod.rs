@@ -238,6 +238,10 @@ fn contents_change(site: &Site) {
         plan.contains("update config  s_settings (new version 2)"),
         "{plan}"
     );
+    assert!(
+        plan.contains("restarts s_web.1") && !plan.contains("restarts s_db"),
+        "{plan}"
+    );
     let said = deploy(site, "k2", "--detach=false").ok();
     assert!(
         said.contains("Updating config s_settings (version 2)"),

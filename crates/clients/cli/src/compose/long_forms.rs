@@ -139,6 +139,9 @@ fn service_forms(
     Ok(())
 }
 
+/// An internal key of a bind mount: whether its source was relative.
+pub(super) const IS_PROJECT_PATH: &str = "x-is-project-path";
+
 fn long_volume(volume: &Value, dir: &Path, dialect: Dialect) -> Result<Value, CliError> {
     let mut long = match volume {
         Value::String(text) => short_volume(text, dialect)?,
@@ -153,6 +156,9 @@ fn long_volume(volume: &Value, dir: &Path, dialect: Dialect) -> Result<Value, Cl
             return Err(CliError::new(format!(
                 "bind mount {source}: a stack deployed from the dashboard has no base directory: use an absolute path"
             )));
+        }
+        if dialect == Dialect::Compose {
+            long[IS_PROJECT_PATH] = (!is_absolute(&source) && !source.starts_with('~')).into();
         }
         long["source"] = absolute(&source, dir).into();
         // In the specification, missing directories are created by default.

@@ -31,6 +31,7 @@ mod typed_values;
 mod volumes;
 mod words;
 
+pub(crate) use builds::Build;
 pub(crate) use convert::{IMAGE_LABEL, NAMESPACE_LABEL, PREDEFINED, Stack, convert};
 pub(crate) use depends::Condition;
 pub(crate) use dialect::Dialect;

@@ -10,12 +10,13 @@ use super::dry_run::DryRun;
 use super::remove::list;
 use super::services::{Deployment, ImageResolution};
 use super::{
-    checked_name, digests, files, load_options, of_stack, prune, running_dialect, volumes,
+    checked_name, data_labels, digests, files, load_options, of_stack, prune, running_dialect,
+    volumes,
 };
 use crate::cmd::label_warnings;
 use crate::cmd::objects::text;
 use crate::cmd::service::{Rollback, not_updated, wait};
-use crate::compose::{LoadOptions, Project, Stack, convert};
+use crate::compose::{Build, Dialect, LoadOptions, Project, Stack, convert};
 use crate::context::Context;
 use crate::error::CliError;
 use crate::grammar::Matches;
@@ -29,13 +30,12 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
         ..load_options(matches)?
     };
     let project = Project::read(&options)?;
-    let (mut loaded, mut stack) = project.load_and(|loaded| convert(loaded, name))?;
-    if let Ok(chosen) = &stack
-        && let Some(kept) =
-            running_dialect::keep(context, &project, name, loaded.dialect, chosen).await?
-    {
-        (loaded, stack) = (kept.0, Ok(kept.1));
-    }
+    // Its error is reported later, because Docker reports mistakes in the file first.
+    let running = list(context, "/services", &of_stack(name)).await;
+    let (loaded, stack) = match (&running, options.dialect) {
+        (Ok(running), None) => running_dialect::load(&project, name, running)?,
+        _ => project.load_and(|loaded| convert(loaded, name))?,
+    };
     let quiet = matches.flag("quiet");
     loaded
         .warnings
@@ -48,22 +48,18 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
             "Since --detach=false was not specified, tasks will be created in the background.\nIn a future release, --detach=false will become the default."
         );
     }
-    let stack = stack?;
+    let mut stack = stack?;
     manager_only(context).await?;
     external_networks(context, &stack).await?;
+    let running = running?;
+    if loaded.dialect == Dialect::Compose {
+        let warnings = add_compose_labels(context, name, &mut stack, &running).await?;
+        warnings.iter().for_each(|it| eprintln!("{it}"));
+    }
     for spec in &stack.services {
         crate::cmd::manager_support::check_service(context, spec).await?;
     }
-    for build in &loaded.builds {
-        context.report(&format!(
-            "{} image {}",
-            if is_dry { "Would build" } else { "Building" },
-            build.image
-        ));
-        if !is_dry {
-            crate::cmd::build::with_arguments(context, &build.arguments, quiet).await?;
-        }
-    }
+    build_images(context, &loaded.builds, is_dry, quiet).await?;
     if is_dry {
         label_warnings::check_services(&stack)?;
         label_warnings::of_stack(&stack)
@@ -81,6 +77,7 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
     }
     let options = DeployOptions {
         resolve,
+        running: loaded.builds.is_empty().then_some(running),
         registry_timeout: None,
         with_auth: matches.flag("with-registry-auth"),
         quiet,
@@ -94,11 +91,44 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
     deploy(context, name, &stack, &options).await
 }
 
+async fn build_images(
+    context: &Context,
+    builds: &[Build],
+    is_dry: bool,
+    quiet: bool,
+) -> Result<(), CliError> {
+    for build in builds {
+        context.report(&format!(
+            "{} image {}",
+            if is_dry { "Would build" } else { "Building" },
+            build.image
+        ));
+        if !is_dry {
+            crate::cmd::build::with_arguments(context, &build.arguments, quiet).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Adds the labels that only the Compose Specification gives to services. Returns warnings.
+pub(super) async fn add_compose_labels(
+    context: &Context,
+    name: &str,
+    stack: &mut Stack,
+    running: &[Value],
+) -> Result<Vec<String>, CliError> {
+    let mut warnings = data_labels::add(context, stack, running).await?;
+    warnings.extend(running_dialect::record(name, stack, running));
+    Ok(warnings)
+}
+
 /// How long to wait until a service that others depend on is ready.
 pub(super) const SERVICES_TIMEOUT: Duration = Duration::from_secs(300);
 
 pub(super) struct DeployOptions {
     pub(super) resolve: ImageResolution,
+    /// The stack's services, if they have just been listed.
+    pub(super) running: Option<Vec<Value>>,
     /// Has all registries asked at once, for so long. Otherwise each is asked when its service's turn comes.
     pub(super) registry_timeout: Option<Duration>,
     pub(super) with_auth: bool,
@@ -136,7 +166,11 @@ pub(super) async fn deploy(
         configs: files::deploy(context, "config", &stack.configs).await?,
     };
     volumes::deploy(context, stack).await?;
-    let deployed = deployment.services(stack).await?;
+    let running = match &options.running {
+        Some(running) => running.clone(),
+        None => list(context, "/services", &of_stack(name)).await?,
+    };
+    let deployed = deployment.services(stack, &running).await?;
     if !options.detaches {
         for (id, name) in deployed
             .iter()

@@ -58,7 +58,7 @@ fn compare(at: &str, known: &Value, wanted: &Value, found: &mut Vec<String>) {
             keys.sort();
             keys.dedup();
             for key in keys {
-                if NOT_IN_FILES.contains(&key.as_str()) {
+                if NOT_IN_FILES.contains(&key.as_str()) || key == skep_objects::DIALECT_LABEL {
                     continue;
                 }
                 let (a, b) = (&known[key], &wanted[key]);

@@ -6,7 +6,7 @@ use futures::future::try_join_all;
 use serde_json::{Value, json};
 use skep_client::url;
 
-use super::{digests, of_stack, plan, remove};
+use super::{digests, effects, of_stack, plan, remove};
 use crate::cmd::objects::text;
 use crate::cmd::service::{is_applied, warnings};
 use crate::compose::{IMAGE_LABEL, Stack};
@@ -64,19 +64,20 @@ impl DryRun<'_> {
             self.always_resolves,
         )
         .await?;
+        let mut warnings: Vec<_> = checks.iter().flat_map(|it| warnings(it, None)).collect();
         for (spec, answer) in stack.services.iter().zip(&checks) {
+            let name = text(spec, "/Name");
             if !is_applied(answer) {
-                plan::keep_service(
-                    &mut changes,
-                    text(spec, "/Name"),
-                    "its new image cannot be resolved",
-                );
+                plan::keep_service(&mut changes, name, "its new image cannot be resolved");
+            } else if let Err(error) =
+                effects::add(self.context, &mut changes, spec.clone(), &deployed).await
+            {
+                warnings.push(format!(
+                    "the tasks and data of {name} were not checked: {error}"
+                ));
             }
         }
-        Ok((
-            checks.iter().flat_map(|it| warnings(it, None)).collect(),
-            changes,
-        ))
+        Ok((warnings, changes))
     }
 
     /// What the daemon would answer to the update of a service, as far as it depends on the image.

@@ -1,10 +1,12 @@
 //! `stack`: services, networks, secrets and configs out of one file.
 
+mod data_labels;
 mod dependencies;
 mod deploy;
 mod differences;
 mod digests;
 mod dry_run;
+mod effects;
 mod files;
 mod list;
 mod plan;

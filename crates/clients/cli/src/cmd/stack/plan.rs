@@ -20,20 +20,26 @@ const IMAGE: &str = "/TaskTemplate/ContainerSpec/Image";
 
 #[derive(Debug, PartialEq, Eq, serde::Serialize)]
 pub(super) struct Change {
-    verb: &'static str,
-    kind: &'static str,
-    name: String,
+    pub verb: &'static str,
+    pub kind: &'static str,
+    pub name: String,
     why: String,
+    /// What happens to a service's tasks and data.
+    pub effects: Vec<String>,
+    /// The image with its new digest, if its name is unchanged.
+    #[serde(skip)]
+    pub new_image: Option<String>,
 }
 
 impl fmt::Display for Change {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:<6} {:<7} {}", self.verb, self.kind, self.name)?;
-        if self.why.is_empty() {
-            Ok(())
-        } else {
-            write!(f, " ({})", self.why)
+        if !self.why.is_empty() {
+            write!(f, " ({})", self.why)?;
         }
+        self.effects
+            .iter()
+            .try_for_each(|it| write!(f, "\n       {it}"))
     }
 }
 
@@ -43,6 +49,8 @@ fn change(verb: &'static str, kind: &'static str, name: &str, why: &str) -> Chan
         kind,
         name: name.to_owned(),
         why: why.to_owned(),
+        effects: Vec::new(),
+        new_image: None,
     }
 }
 
@@ -104,15 +112,20 @@ pub(super) async fn changes(
             Some(service) => {
                 let mut found = differences::of(&service["Spec"], spec, &ids);
                 let (runs, named) = (running_image(service), text(spec, IMAGE));
+                let mut new_image = None;
                 if let Some(Some((pinned, _))) = digests.get(named)
                     && service["Spec"]["Labels"][IMAGE_LABEL] == named
                     && *pinned != runs
                     && (always_resolves || replaces_tasks(&service["Spec"], spec, &ids))
                 {
                     found.push(format!("Image: {named} has a new digest"));
+                    new_image = Some(pinned.clone());
                 }
                 let verb = if found.is_empty() { "keep" } else { "update" };
-                change(verb, "service", name, &found.join(", "))
+                Change {
+                    new_image,
+                    ..change(verb, "service", name, &found.join(", "))
+                }
             }
         });
     }

@@ -1,17 +1,19 @@
 //! Keeps a deployment from changing a running stack's dialect, and with it passwords, tags and mounts.
 //!
-//! Docker's CLI and earlier releases record no dialect. So it is recognised by the settings in which the two differ.
+//! Services that were deployed by the Compose Specification have a label, which decides. Docker's CLI and earlier releases
+//! record no dialect, so theirs is inferred from the settings in which the two differ.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
+use skep_objects::DIALECT_LABEL;
 
-use super::of_stack;
-use super::remove::list;
 use crate::cmd::objects::text;
 use crate::compose::{Dialect, Project, Stack, StackFile, convert};
-use crate::context::Context;
 use crate::error::CliError;
+
+const COMPOSE: &str = "compose";
+const DOCKER: Dialect = Dialect::Docker { exact: true };
 
 /// By a name such as `variable PW of shop_db`. Empty values are left out.
 type Settings = BTreeMap<String, Value>;
@@ -24,70 +26,129 @@ enum Decision {
     Refuse(Vec<String>),
 }
 
-/// Returns the stack in the other dialect if it was deployed with that.
-pub(super) async fn keep(
-    context: &Context,
+/// Whether the running stack has the label. `names` are the services of its file: others may be left from before a change
+/// of the dialect, so they count only if there is nothing else.
+pub(super) fn is_compose(running: &[Value], names: &[String]) -> bool {
+    let is_named = |it: &Value| names.iter().any(|name| it["Spec"]["Name"] == *name);
+    let has_named = running.iter().any(is_named);
+    running
+        .iter()
+        .any(|it| it["Spec"]["Labels"][DIALECT_LABEL] == COMPOSE && (!has_named || is_named(it)))
+}
+
+pub(super) fn service_names(stack: &Stack) -> Vec<String> {
+    stack
+        .services
+        .iter()
+        .map(|it| text(it, "/Name").to_owned())
+        .collect()
+}
+
+/// Labels the services of a Compose file. Returns a notice if the running stack has no label yet.
+pub(super) fn record(name: &str, stack: &mut Stack, running: &[Value]) -> Option<String> {
+    for spec in &mut stack.services {
+        spec["Labels"][DIALECT_LABEL] = COMPOSE.into();
+    }
+    (!running.is_empty() && !is_compose(running, &service_names(stack))).then(|| {
+        format!("This deployment records the Compose Specification as the dialect of stack {name}.")
+    })
+}
+
+/// Loads the files in the dialect of the running services. The result is that of [`Project::load_and`].
+pub(super) fn load(
     project: &Project<'_>,
     name: &str,
-    dialect: Dialect,
-    stack: &Stack,
-) -> Result<Option<(StackFile, Stack)>, CliError> {
-    let other = project
-        .load_other(dialect)
-        .map(|it| (convert(&it, name), it));
-    let Some((Ok(other_stack), mut loaded)) = other else {
-        return Ok(None);
-    };
-    let (chosen, other) = (settings(&stack.services), settings(&other_stack.services));
-    if chosen == other {
-        return Ok(None);
+    running: &[Value],
+) -> Result<(StackFile, Result<Stack, CliError>), CliError> {
+    if is_compose(running, &project.service_names(name)) {
+        let loaded = project.load_in(Dialect::Compose)?;
+        let stack = convert(&loaded, name);
+        return Ok((loaded, stack));
     }
-    let services = list(context, "/services", &of_stack(name)).await?;
-    let running = settings(services.iter().map(|it| &it["Spec"]));
-    match decide(dialect, &chosen, &other, &running) {
-        Decision::Chosen => Ok(None),
+    match project.load_and(|it| convert(it, name))? {
+        (loaded, Ok(stack)) if !running.is_empty() => {
+            infer(project, name, (loaded, stack), running).map(|it| (it.0, Ok(it.1)))
+        }
+        new => Ok(new),
+    }
+}
+
+fn infer(
+    project: &Project<'_>,
+    name: &str,
+    (mut loaded, stack): (StackFile, Stack),
+    running: &[Value],
+) -> Result<(StackFile, Stack), CliError> {
+    // A new service has no settings to lose.
+    let is_running = |spec: &&Value| running.iter().any(|it| it["Spec"]["Name"] == spec["Name"]);
+    let of = |stack: &Stack| settings(stack.services.iter().filter(is_running));
+    let (chosen, running) = (of(&stack), settings(running.iter().map(|it| &it["Spec"])));
+    if loaded.dialect == (Dialect::Docker { exact: false })
+        && let Ok(exact) = project.load_in(DOCKER).and_then(|it| convert(&it, name))
+    {
+        for added in additions(&chosen, &of(&exact), &running) {
+            loaded.warnings.push(format!("WARNING: adding {added}, for a key that Docker ignores. --dialect docker leaves it out."));
+        }
+    }
+    let other = project.load_other(loaded.dialect);
+    let Some((Ok(other_stack), mut other)) = other.map(|it| (convert(&it, name), it)) else {
+        return Ok((loaded, stack));
+    };
+    match decide(loaded.dialect, &chosen, &of(&other_stack), &running) {
+        Decision::Chosen => Ok((loaded, stack)),
         Decision::Other => {
-            loaded.warnings.push(format!(
+            other.warnings.push(format!(
                 "Stack {name} keeps the rules of 'skep stack deploy', with which it was deployed. \
                  --dialect docker changes it to Docker's."
             ));
-            Ok(Some((loaded, other_stack)))
+            Ok((other, other_stack))
         }
         Decision::Refuse(changed) => Err(CliError::new(format!(
             "stack {name} may have been deployed with another dialect, and this one would change: {}\n\
-             Docker's format ignores .env, takes env_file literally and creates no host paths, unlike the Compose Specification. \
+             Docker's format ignores .env, tmpfs and privileged, takes env_file literally and creates no host paths, unlike the Compose Specification. \
              Choose with --dialect docker or --dialect compose, and add --dry-run to see the result.",
             changed.join(", ")
         ))),
     }
 }
 
+/// A setting on which the dialects disagree changes only if the other such settings show which dialect the stack has.
 fn decide(dialect: Dialect, chosen: &Settings, other: &Settings, running: &Settings) -> Decision {
-    // The running settings on which the dialects disagree, by the reading that they match.
-    let (mut as_chosen, mut as_other, mut edited) = (Vec::new(), Vec::new(), Vec::new());
-    for (name, value) in running
-        .iter()
-        .filter(|it| chosen.get(it.0) != other.get(it.0))
-    {
-        match Some(value) {
-            value if value == chosen.get(name) => as_chosen.push(name.clone()),
-            value if value == other.get(name) => as_other.push(name.clone()),
-            _ => edited.push(name.clone()),
-        }
-    }
-    // Under the name `docker`, earlier releases chose the other dialect, so the same command may have deployed either.
-    let is_named_docker = dialect == Dialect::Docker { exact: true };
-    let other_adds = other
+    let differs = |name: &&String| chosen.get(*name) != other.get(*name);
+    let shows = |reading: &Settings| {
+        running
+            .keys()
+            .filter(differs)
+            .any(|it| running.get(it) == reading.get(it))
+    };
+    let mut changed: BTreeSet<&String> = running
         .keys()
-        .any(|it| !chosen.contains_key(it) && !running.contains_key(it));
-    match (!as_chosen.is_empty(), !as_other.is_empty()) {
-        (false, false) if is_named_docker && !edited.is_empty() => Decision::Refuse(edited),
-        (_, false) => Decision::Chosen,
-        (true, true) if !is_named_docker => Decision::Chosen,
-        (false, true) if is_named_docker && !other_adds => Decision::Other,
-        // A Compose stack whose `.env` newly overrides a default looks like one of Docker's, so the user has to choose.
-        (_, true) => Decision::Refuse(as_other),
+        .filter(differs)
+        .filter(|it| running.get(*it) != chosen.get(*it))
+        .collect();
+    changed.extend(additions(chosen, other, running).filter(|_| dialect == Dialect::Compose));
+    match (shows(chosen), shows(other)) {
+        _ if changed.is_empty() => Decision::Chosen,
+        (true, false) => Decision::Chosen,
+        // The file's `version` shows it too.
+        (false, false) if dialect == (Dialect::Docker { exact: false }) => Decision::Chosen,
+        // Under the name `docker`, earlier releases chose the other dialect.
+        (false, true) if dialect == DOCKER && additions(other, chosen, running).count() == 0 => {
+            Decision::Other
+        }
+        _ => Decision::Refuse(changed.into_iter().cloned().collect()),
     }
+}
+
+/// The settings that only `reading` has.
+fn additions<'a>(
+    reading: &'a Settings,
+    other: &Settings,
+    running: &Settings,
+) -> impl Iterator<Item = &'a String> {
+    reading
+        .keys()
+        .filter(|it| !other.contains_key(*it) && !running.contains_key(*it))
 }
 
 fn settings<'a>(specs: impl IntoIterator<Item = &'a Value>) -> Settings {
@@ -119,10 +180,13 @@ fn settings<'a>(specs: impl IntoIterator<Item = &'a Value>) -> Settings {
             let creates = mount["BindOptions"]["CreateMountpoint"] == true;
             let target = text(mount, "/Target");
             add(&format!("source of mount {target}"), &mount["Source"]);
-            add(
-                &format!("create_host_path of mount {target}"),
-                &creates.into(),
-            );
+            add(&format!("mount {target}"), &mount["Type"]);
+            if mount["Type"] == "bind" {
+                add(
+                    &format!("create_host_path of mount {target}"),
+                    &creates.into(),
+                );
+            }
         }
     }
     all
@@ -136,21 +200,37 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_service_that_left_the_file_does_not_decide_the_dialect() {
+        let running = [
+            json!({"Spec": {"Name": "a", "Labels": {DIALECT_LABEL: COMPOSE}}}),
+            json!({"Spec": {"Name": "b"}}),
+        ];
+        let found = ["a", "b", "new"].map(|it| is_compose(&running, &[it.to_owned()]));
+        assert_eq!(found, [true, false, true]);
+    }
+
+    #[test]
     fn no_running_value_changes_because_of_the_dialect() {
         let of = |variables: &str| {
             let container = json!({"Env": variables.split(' ').collect::<Vec<_>>()});
             settings([&json!({"Name": "s", "TaskTemplate": {"ContainerSpec": container}})])
         };
         let (docker, compose) = (of("A=d B=d C="), of("A=c B=c C=c"));
-        let refuse = || Refuse(vec!["variable A of s".to_owned()]);
+        let refuse = |names: &str| {
+            Refuse(
+                names
+                    .chars()
+                    .map(|it| format!("variable {it} of s"))
+                    .collect(),
+            )
+        };
         for (running, by_docker, by_skep) in [
-            ("", Chosen, Chosen),
-            ("C=", Chosen, Chosen),
-            ("A=old", refuse(), Chosen),
-            ("A=c", refuse(), Chosen),
-            ("A=d B=old", Chosen, refuse()),
+            ("C=", Chosen, refuse("C")),
+            ("A=old", refuse("A"), refuse("AC")),
+            ("A=c", refuse("A"), Chosen),
+            ("A=d B=old", Chosen, refuse("ABC")),
             ("A=c B=old C=c", Other, Chosen),
-            ("A=c B=d", refuse(), Chosen),
+            ("A=c B=d", refuse("A"), refuse("BC")),
         ] {
             let exact = Dialect::Docker { exact: true };
             assert_eq!(

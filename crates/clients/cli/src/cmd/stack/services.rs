@@ -5,8 +5,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::digests::Digests;
-use super::remove::list;
-use super::{dependencies, files, of_stack};
+use super::{dependencies, files};
 use crate::cmd::objects::text;
 use crate::cmd::service::{is_applied, stored_auth, tagged, unpinned, warnings};
 use crate::cmd::versioned::Update;
@@ -57,8 +56,8 @@ impl Deployment<'_> {
     pub(super) async fn services(
         &self,
         stack: &Stack,
+        known: &[Value],
     ) -> Result<Vec<(Option<String>, String)>, CliError> {
-        let known = list(self.context, "/services", &of_stack(self.stack)).await?;
         let mut deployed = Vec::new();
         for spec in &stack.services {
             let name = text(spec, "/Name").to_owned();
@@ -215,7 +214,7 @@ impl Deployment<'_> {
 }
 
 /// Leaves a service the image that it has.
-fn keep_image(spec: &mut Value, service: &Value) {
+pub(super) fn keep_image(spec: &mut Value, service: &Value) {
     let before = &service["Spec"]["TaskTemplate"];
     spec["TaskTemplate"]["ContainerSpec"]["Image"] = before["ContainerSpec"]["Image"].clone();
     // Without the platforms, the spec would differ, and the tasks would be replaced.
@@ -224,6 +223,6 @@ fn keep_image(spec: &mut Value, service: &Value) {
     }
 }
 
-fn put_image(spec: &mut Value, image: &str) {
+pub(super) fn put_image(spec: &mut Value, image: &str) {
     spec["TaskTemplate"]["ContainerSpec"]["Image"] = image.into();
 }

@@ -9,13 +9,15 @@ use skep_client::Client;
 use tokio::sync::Semaphore;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
-use super::checked_name;
-use super::deploy::{DeployOptions, SERVICES_TIMEOUT, deploy, external_networks, manager_only};
+use super::deploy::{
+    DeployOptions, SERVICES_TIMEOUT, add_compose_labels, deploy, external_networks, manager_only,
+};
 use super::dry_run::DryRun;
 use super::services::ImageResolution;
+use super::{checked_name, of_stack, running_dialect};
 use crate::caller::without_caller;
 use crate::cmd::label_warnings;
-use crate::compose::{LoadOptions, Stack, convert, load};
+use crate::compose::{Dialect, LoadOptions, Stack, convert, load};
 use crate::context::Context;
 use crate::error::CliError;
 
@@ -50,7 +52,7 @@ impl StackText {
     }
 
     /// Loads the file on a thread of its own: a large one must not delay the daemon's other work.
-    async fn load(&self) -> Result<(Vec<String>, Stack), CliError> {
+    async fn load(&self) -> Result<(Vec<String>, Stack, Dialect), CliError> {
         let Ok(Ok(permit)) = tokio::time::timeout(LOADER_QUEUE_TIMEOUT, LOADERS.acquire()).await
         else {
             return Err(CliError::new(
@@ -67,7 +69,7 @@ impl StackText {
             .map_err(|error| CliError::new(format!("load stack file: {error}")))?
     }
 
-    fn load_blocking(&self) -> Result<(Vec<String>, Stack), CliError> {
+    fn load_blocking(&self) -> Result<(Vec<String>, Stack, Dialect), CliError> {
         let options = LoadOptions {
             text: Some(self.text.clone()),
             variables: self.variables.clone(),
@@ -79,7 +81,7 @@ impl StackText {
             let loaded = load(&options)?;
             let stack = convert(&loaded, name)?;
             let warnings = [loaded.warnings, label_warnings::of_stack(&stack)].concat();
-            Ok((warnings, stack))
+            Ok((warnings, stack, loaded.dialect))
         };
         match self.is_authors_process() {
             true => read(),
@@ -87,15 +89,33 @@ impl StackText {
         }
     }
 
+    /// The stack as it would be deployed, and warnings. Only the text selects the dialect, so that permissions are checked
+    /// for the same [`Self::files`] that are deployed.
+    async fn prepare(&self, context: &Context) -> Result<(Vec<String>, Stack), CliError> {
+        let (mut warnings, mut stack, dialect) = self.load().await?;
+        manager_only(context).await?;
+        external_networks(context, &stack).await?;
+        let name = &self.name;
+        let running = super::remove::list(context, "/services", &of_stack(name)).await?;
+        if dialect == Dialect::Compose {
+            warnings.extend(add_compose_labels(context, name, &mut stack, &running).await?);
+        } else if running_dialect::is_compose(&running, &running_dialect::service_names(&stack)) {
+            return Err(CliError::new(format!(
+                "stack {name} follows the Compose Specification: remove \"version\" from the file"
+            )));
+        }
+        Ok((warnings, stack))
+    }
+
     /// The services that the file describes, as the API takes them, and warnings for its author.
     pub async fn check(&self) -> Result<Value, CliError> {
-        let (warnings, stack) = self.load().await?;
+        let (warnings, stack, _) = self.load().await?;
         Ok(json!({"Warnings": warnings, "Services": stack.services}))
     }
 
     /// The configs and secrets that a deployment would make or change, as the API takes them.
     pub async fn files(&self) -> Result<(Vec<Value>, Vec<Value>), CliError> {
-        let (_, stack) = self.load().await?;
+        let (_, stack, _) = self.load().await?;
         Ok((stack.configs, stack.secrets))
     }
 
@@ -106,9 +126,7 @@ impl StackText {
         may_check_new_images: bool,
     ) -> Result<Value, CliError> {
         let context = self.context(client, unbounded_channel().0);
-        let (warnings, stack) = self.load().await?;
-        manager_only(&context).await?;
-        external_networks(&context, &stack).await?;
+        let (warnings, stack) = self.prepare(&context).await?;
         let dry_run = DryRun {
             context: &context,
             with_auth: self.is_authors_process(),
@@ -135,12 +153,11 @@ impl StackText {
         progress: UnboundedSender<String>,
     ) -> Result<(), CliError> {
         let context = &self.context(client, progress);
-        let (warnings, stack) = self.load().await?;
+        let (warnings, stack) = self.prepare(context).await?;
         warnings.iter().for_each(|warning| context.warn(warning));
-        manager_only(context).await?;
-        external_networks(context, &stack).await?;
         let options = DeployOptions {
             resolve: ImageResolution::Always,
+            running: None,
             registry_timeout: Some(SERVICES_TIMEOUT),
             with_auth: self.is_authors_process(),
             quiet: true,

@@ -24,6 +24,7 @@ use super::dotenv::Variables;
 use super::external_objects::external_name;
 use super::limits::check_name;
 use super::load::StackFile;
+use super::long_forms::IS_PROJECT_PATH;
 use crate::error::CliError;
 
 /// The label that says which stack an object belongs to.
@@ -53,6 +54,8 @@ pub(crate) struct Stack {
     pub services: Vec<Value>,
     /// The dependencies of services, by names with the stack's prefix.
     pub waits: BTreeMap<String, Vec<(String, Condition)>>,
+    /// The sources of bind mounts that a Compose file names by a relative path.
+    pub project_paths: BTreeSet<String>,
 }
 
 struct Parts<'a> {
@@ -158,6 +161,11 @@ pub(crate) fn convert(loaded: &StackFile, stack: &str) -> Result<Stack, CliError
             .map_err(|error| CliError::new(format!("service {name}: {}", error.message)))?;
         parts.variables.budget.spend_on(&spec)?;
         converted.services.push(spec);
+        let volumes = service["volumes"].as_array().into_iter().flatten();
+        let paths = volumes
+            .filter(|it| it[IS_PROJECT_PATH] == true)
+            .filter_map(|it| it["source"].as_str());
+        converted.project_paths.extend(paths.map(str::to_owned));
         let waits: Vec<_> = conditions(service)
             .into_iter()
             .map(|(other, condition)| (parts.dns_name(&other), condition))

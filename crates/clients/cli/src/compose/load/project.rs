@@ -80,10 +80,25 @@ impl<'a> Project<'a> {
         Ok((loaded, converted))
     }
 
-    /// The files in the dialect that an earlier deployment may have had. `None` if flags select the dialect.
+    pub(crate) fn load_in(&self, dialect: Dialect) -> Result<StackFile, CliError> {
+        self.load_as(dialect, self.options)
+    }
+
+    /// The names that the files' own services have in this stack, in any dialect.
+    pub(crate) fn service_names(&self, stack: &str) -> Vec<String> {
+        let sections = self
+            .sources
+            .iter()
+            .filter_map(|it| it.file["services"].as_object());
+        sections
+            .flatten()
+            .map(|(key, _)| format!("{stack}_{}", key.replace('.', "-")))
+            .collect()
+    }
+
+    /// The files in the dialect that an earlier deployment may have had.
     pub(crate) fn load_other(&self, chosen: Dialect) -> Option<StackFile> {
         match chosen {
-            _ if self.has_dialect_flags() => None,
             DOCKER => self.load_as(dialect_of(&self.sources), self.options).ok(),
             Dialect::Docker { exact: false } => self.load_as(Dialect::Compose, self.options).ok(),
             Dialect::Compose => {
@@ -97,6 +112,7 @@ impl<'a> Project<'a> {
     fn load_with_docker_s_values(&self) -> Option<StackFile> {
         let options = LoadOptions {
             ignores_dotenv: true,
+            env_files: Vec::new(),
             ..self.options.clone()
         };
         let mut loaded = self.load_as(Dialect::Compose, &options).ok()?;

@@ -56,6 +56,14 @@ fn resolve_values(service: &mut Value, loaded: &StackFile) -> Result<(), CliErro
             .iter_mut()
             .for_each(|port| *port = scalar_text(port).into());
     }
+    let volumes = service.get_mut("volumes").and_then(Value::as_array_mut);
+    for volume in volumes
+        .into_iter()
+        .flatten()
+        .filter_map(Value::as_object_mut)
+    {
+        volume.shift_remove(super::long_forms::IS_PROJECT_PATH);
+    }
     let env = super::convert::environment_map(service, &loaded.variables)?;
     if !env.is_empty() {
         service["environment"] = env.into();

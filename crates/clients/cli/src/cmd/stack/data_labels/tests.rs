@@ -1,0 +1,86 @@
+//! The labels that Compose files get.
+
+use skep_objects::local_data::parse_sources;
+
+use super::*;
+use crate::compose::{LoadOptions, convert, load};
+
+const VOLUMES: &str = "volumes: {vv: {}, ww: {}, nfs: {driver_opts: {type: nfs}}, two: {driver: skep, driver_opts: {copies: 2}}}";
+
+/// A service is its `volumes`, and more keys.
+fn stack(services: &[(&str, &str)]) -> Stack {
+    let mut file = format!("{VOLUMES}\nservices:\n");
+    for (index, (volumes, more)) in services.iter().enumerate() {
+        let volumes = json!(Vec::from_iter(volumes.split(' ')));
+        file += &format!("  s{index}:\n    image: x\n    volumes: {volumes}\n    {more}\n");
+    }
+    let options = LoadOptions {
+        text: Some(file),
+        ..LoadOptions::default()
+    };
+    convert(&load(&options).unwrap(), "s").unwrap()
+}
+
+#[track_caller]
+fn check(services: &[(&str, &str)], expected: &[&str], warnings: usize) {
+    let mut stack = stack(services);
+    assert_eq!(list_sources(&mut stack, &Volumes::new()).len(), warnings);
+    let dir = std::env::current_dir().unwrap();
+    let listed = stack.services.iter().map(|it| {
+        let sources = parse_sources(it["Labels"][DATA_LABEL].as_str().unwrap_or_default());
+        sources
+            .unwrap()
+            .join(" ")
+            .replace(dir.to_str().unwrap(), ".")
+    });
+    assert_eq!(Vec::from_iter(listed), expected);
+}
+
+#[test]
+fn project_paths_and_shared_volumes_are_listed() {
+    check(&[("./a:/a ./b:/b:ro /srv:/c vv:/v", "")], &["./a"], 0);
+    check(&[("./a:/a", ""), ("./a/b:/a:ro", "")], &["./a"; 2], 0);
+    check(&[("nfs:/a /srv:/b ./c:/c:ro", ""); 2], &[""; 2], 0);
+    let chain = [("vv:/v ./a:/a", ""), ("ww:/w", ""), ("vv:/v ww:/w", "")];
+    check(&chain, &["./a s_vv s_ww", "s_vv s_ww", "s_vv s_ww"], 0);
+}
+
+#[test]
+fn services_that_cannot_share_a_node_are_left_out() {
+    let port = "ports: [{target: 80, published: 80, mode: host}]";
+    for (more, warnings) in [
+        ("deploy: {mode: global}", 0),
+        ("deploy: {labels: {skep.lost-after: 0s}}", 0),
+        ("deploy: {labels: {skep.data: ''}}", 0),
+        (
+            "deploy: {replicas: 2, placement: {max_replicas_per_node: 1}}",
+            1,
+        ),
+        (&format!("{port}\n    scale: 2"), 1),
+    ] {
+        check(&[("vv:/v", ""), ("vv:/v ./a:/a", more)], &[""; 2], warnings);
+    }
+    check(&[("vv:/v", port); 2], &[""; 2], 1);
+    let [a, b] = ["a", "b"]
+        .map(|it| format!("deploy: {{placement: {{constraints: [node.hostname=={it}]}}}}"));
+    check(&[("vv:/v ./a:/a", &a), ("vv:/v", &b)], &["./a", ""], 1);
+    check(&[("vv:/v", &a), ("vv:/v", "")], &["s_vv"; 2], 0);
+}
+
+#[test]
+fn only_a_new_single_replica_with_local_data_starts_to_wait_for_its_node() {
+    let labelled = json!({"Spec": {"Labels": {LOST_AFTER_LABEL: NEVER}}});
+    for (service, expected) in [
+        (("vv:/v", ""), true),
+        (("/srv:/v", ""), true),
+        (("/srv:/v:ro /run/a:/a nfs:/n /anonymous", ""), false),
+        (("vv:/v two:/t", ""), false),
+        (("vv:/v", "scale: 2"), false),
+        (("vv:/v", "deploy: {mode: global}"), false),
+    ] {
+        let spec = &stack(&[service]).services[0];
+        let waits = [None, Some(&labelled), Some(&Value::Null)]
+            .map(|it| waits_for_its_node(spec, it, &Volumes::new()));
+        assert_eq!(waits, [expected, expected, false], "{service:?}");
+    }
+}

@@ -1,0 +1,69 @@
+//! Asks the manager which tasks a deployment would restart, and which data it would move.
+
+use serde_json::{Value, json};
+
+use super::files::{self, ObjectVersions};
+use super::plan::Change;
+use super::services::{keep_image, put_image};
+use crate::cmd::versions::Version;
+use crate::compose::IMAGE_LABEL;
+use crate::context::Context;
+use crate::error::CliError;
+
+const MAX_NAMED_TASKS: usize = 5;
+
+/// Adds the answer to the change of this service.
+pub(super) async fn add(
+    context: &Context,
+    changes: &mut [Change],
+    mut spec: Value,
+    deployed: &[Value],
+) -> Result<(), CliError> {
+    let [secrets, configs] = ["secret", "config"].map(|kind| new_versions(changes, kind));
+    let Some(change) = changes
+        .iter_mut()
+        .find(|it| it.kind == "service" && spec["Name"] == it.name)
+    else {
+        return Ok(());
+    };
+    files::fill_ids(context, &mut spec, &secrets, &configs).await?;
+    if let Some(service) = deployed.iter().find(|it| it["Spec"]["Name"] == change.name) {
+        spec["TaskTemplate"]["ForceUpdate"] =
+            service["Spec"]["TaskTemplate"]["ForceUpdate"].clone();
+        if let Some(image) = &change.new_image {
+            put_image(&mut spec, image);
+        } else if service["Spec"]["Labels"][IMAGE_LABEL] == spec["Labels"][IMAGE_LABEL] {
+            keep_image(&mut spec, service);
+        }
+    }
+    let plan = match context.client.post("/services/plan", &spec).await {
+        // dockerd and earlier releases have no such route. Their dashboards refuse what they do not know.
+        Err(error) if matches!(error.status, Some(403..=405 | 501)) => return Ok(()),
+        plan => plan?,
+    };
+    let [restarts, data] = ["Restarts", "Data"].map(|field| {
+        let items = plan[field].as_array().into_iter().flatten();
+        Vec::from_iter(items.filter_map(Value::as_str))
+    });
+    if !restarts.is_empty() {
+        change.verb = "update";
+        change.effects.push(match restarts.len() {
+            ..=MAX_NAMED_TASKS => format!("restarts {}", restarts.join(", ")),
+            count => format!("restarts {count} tasks"),
+        });
+    }
+    change.effects.extend(data.into_iter().map(str::to_owned));
+    Ok(())
+}
+
+/// Placeholders for the secrets or configs that the deployment would create.
+fn new_versions(changes: &[Change], kind: &str) -> ObjectVersions {
+    let new = changes
+        .iter()
+        .filter(|it| it.kind == kind && matches!(it.verb, "create" | "update"));
+    new.map(|it| {
+        let object = json!({"ID": "new", "Spec": {"Name": it.name}});
+        (it.name.clone(), Version { number: 1, object })
+    })
+    .collect()
+}
