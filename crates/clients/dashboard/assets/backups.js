@@ -30,7 +30,7 @@ import { isReplicated, primaryOf } from "./volume-replicas.js";
 const POLL_SECONDS = 5;
 
 /** Every volume once, with its `node`. For a replicated one that is the primary, which alone knows its backups. */
-function allVolumes() {
+export function allVolumes() {
   const answers = fromNodes("/volumes", POLL_SECONDS);
   /** @type {Map<string, any>} */
   const volumes = new Map();
@@ -46,7 +46,7 @@ function allVolumes() {
 }
 
 /** @param {any} volume */
-const placeOf = (volume) => (isReplicated(volume) ? "replicated" : nodeName(volume.node));
+export const placeOf = (volume) => (isReplicated(volume) ? "replicated" : nodeName(volume.node));
 /** @param {any} volume @param {string} kind */
 const backupButton = (volume, kind) => operatorButton("Back up", () => openBackup(volume), { kind });
 

@@ -53,11 +53,11 @@ export async function updateService(service, change, more = "", typed = "") {
 
 /**
  * How tasks are replaced, in words.
- * @param {any} service @param {any} config
+ * @param {any} service @param {any} config @param {number} [planned] How many, if not all.
  */
-export function rolloutEffects(service, config) {
+export function rolloutEffects(service, config, planned) {
   const { running, wanted } = taskCounts(service);
-  const count = Math.max(running, wanted);
+  const count = planned ?? Math.max(running, wanted);
   const step = config?.Parallelism ?? 1;
   const how = step === 0 || step >= count ? "all at once" : `${step} at a time`;
   const pause = config?.Delay >= 1e9 ? `, with ${durationText(config.Delay / 1e9)} between batches` : "";

@@ -152,7 +152,7 @@ export function applyChanges(newest, meant, changes) {
 }
 
 /**
- * Whether changes have tasks replaced. Labels of the service and the way of updates are no matter of theirs.
+ * Whether changes are to the spec of tasks. This is an estimate for managers that have no plan route.
  * @param {Change[]} changes
  */
 export const areOfTasks = (changes) => changes.some(({ path }) => !/^(Labels|UpdateConfig)/.test(path));

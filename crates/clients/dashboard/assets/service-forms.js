@@ -9,9 +9,12 @@ import { h } from "./dom.js";
 import { entriesOf, entryList } from "./entry-rows.js";
 import { splitShellWords } from "./form-values.js";
 import { shellQuote } from "./format.js";
-import { pinImage, readService, registryNote, rolloutEffects, sendService, updateService } from "./service-actions.js";
-import { applyChanges, areOfTasks, changesIn, formValues, LISTS, withChanges } from "./service-changes.js";
+import { LOST_AFTER_LABEL } from "./label-table.js";
+import { pinImage, readService, registryNote, sendService, updateService } from "./service-actions.js";
+import { applyChanges, changesIn, formValues, LISTS, withChanges } from "./service-changes.js";
+import { waitsForItsNode } from "./service-data.js";
 import { CONFIGS, FLAGS, LABELS, MOUNTS, NETWORKS, PORTS, SECRETS, VARIABLES } from "./service-lists.js";
+import { plannedEffects } from "./service-plan.js";
 import { serviceName } from "./swarm.js";
 import { formField, setUi, ui } from "./ui.js";
 
@@ -90,6 +93,7 @@ export function createService() {
     isReady: () => Boolean(ui.image?.trim()),
     act: async () => {
       const spec = newSpec();
+      if (await waitsForItsNode(spec)) spec.Labels = { [LOST_AFTER_LABEL]: "never", ...spec.Labels };
       spec.TaskTemplate.ContainerSpec.Image = await pinImage(ui.image.trim());
       const made = await sendService("/services/create", spec, true, ui.image);
       location.hash = `#/services/${made.ID}`;
@@ -108,16 +112,12 @@ export const editService = (service) => attempt(async () => openSettings(await r
 function openSettings(service) {
   const spec = service.Spec;
   setUi(formValues(spec));
+  const effectsOf = plannedEffects(service);
   const happens = () => {
     try {
       const changes = changesIn(spec, ui);
       if (!changes.length) return h("p", { class: "quiet" }, "No changes.");
-      return [
-        differences(spec, withChanges(spec, changes)),
-        areOfTasks(changes)
-          ? rolloutEffects(service, withChanges(spec, changes).UpdateConfig)
-          : h("p", { class: "quiet" }, "No tasks will be restarted."),
-      ];
+      return [differences(spec, withChanges(spec, changes)), effectsOf(changes)];
     } catch (error) {
       return h("p", { class: "error" }, /** @type {Error} */ (error).message);
     }

@@ -14,6 +14,7 @@ import { serviceCharts } from "./metrics.js";
 import { digestNote, newerImage } from "./newer-image.js";
 import { removeService, restartService, rollBackService, scaleService, updateImage } from "./service-actions.js";
 import { showCommands } from "./service-commands.js";
+import { serviceData } from "./service-data.js";
 import { serviceDomains } from "./service-domains.js";
 import { hasRuns, runsTab } from "./service-runs.js";
 import { settingsTab } from "./service-settings.js";
@@ -102,6 +103,7 @@ export function serviceView(id, part) {
     newerImage(service),
     serviceDomains(service),
     serviceVolumes(service),
+    serviceData(service),
     tabs(base, part, [
       ["", "Tasks"],
       ["logs", "Logs"],

@@ -64,6 +64,7 @@ export function planPicture(plan, stack) {
       ),
       h("p", { class: "quiet" }, imageName(service.TaskTemplate.ContainerSpec?.Image), " · ", count),
       change?.why && h("p", { class: "changes" }, change.why),
+      change?.effects.map((effect) => h("p", { class: "changes" }, effect)),
     );
   };
   const others = changes.filter((change) => change.kind !== "service" && change.kind !== "network");

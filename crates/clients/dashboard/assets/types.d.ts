@@ -74,4 +74,5 @@ interface Change {
   kind: string;
   name: string;
   why: string;
+  effects: string[];
 }

@@ -1,19 +1,21 @@
 /**
- * The volumes of one node, and the replicated volumes of a service.
+ * The volumes of one node or of all, and the replicated volumes of a service.
  * @module
  */
 
 import { removeObject } from "./actions.js";
+import { allVolumes, placeOf } from "./backups.js";
 import { cachedGet, recentGet } from "./cache.js";
 import { h } from "./dom.js";
 import { parseTime, shortId } from "./format.js";
 import { iconFor } from "./icons.js";
 import { canReach, enginePath, ownNodeId, swarm } from "./live.js";
 import { pageTitle, serviceLinks, servicesMounting } from "./objects.js";
+import { emptyText } from "./requests.js";
 import { isUnsupported } from "./route.js";
 import { hostNameById } from "./swarm.js";
 import { table } from "./table.js";
-import { emptyMessage, link, matchesSearch, operatorButton, setUi, timeElement, ui } from "./ui.js";
+import { button, emptyMessage, link, matchesSearch, operatorButton, setUi, timeElement, ui } from "./ui.js";
 import { backupsHref } from "./volume-backup.js";
 import { openNewVolume } from "./volume-form.js";
 import { replicasState, isReplicated } from "./volume-replicas.js";
@@ -41,6 +43,7 @@ function nodeSelect(chosen) {
 
 /** @param {string} node The one in the address, if any. */
 export function volumesView(node) {
+  if (ui.allNodes) return allNodesView();
   const chosen = ui.node ?? (node || ownNodeId());
   const engine = enginePath(chosen);
   const { data, placeholder } = cachedGet("/volumes", ["volume"], engine);
@@ -48,66 +51,95 @@ export function volumesView(node) {
   const anyReplicated = (data.Volumes ?? []).some(isReplicated);
   // No event reports the progress of replication.
   if (anyReplicated) recentGet("/volumes", engine, POLL_SECONDS);
-  const rows = (data.Volumes ?? []).filter((/** @type {any} */ volume) => matchesSearch(volume.Name));
-  const name = (/** @type {any} */ item) => (item.Name.length === 64 ? shortId(item.Name) : item.Name);
+  const rows = (data.Volumes ?? []).map((/** @type {any} */ volume) => ({ ...volume, node: chosen }));
   const create = () => openNewVolume(engine);
   return [
-    pageTitle("Volumes", "volumes", nodeSelect(chosen), operatorButton("New volume", create, { kind: "main" })),
+    pageTitle(
+      "Volumes",
+      "volumes",
+      nodeSelect(chosen),
+      scopeButton(),
+      operatorButton("New volume", create, { kind: "main" }),
+    ),
     swarm.nodes.size > 1 &&
       h(
         "p",
         { class: "quiet" },
         `Volumes of ${hostNameById(chosen)}: each node has its own${anyReplicated ? ", except for replicated volumes" : ""}.`,
       ),
-    table({
-      name: "volumes",
-      rows,
-      id: (row) => row.Name,
-      none: emptyMessage("No volumes."),
-      columns: [
-        {
-          name: "Name",
-          width: "2fr",
-          by: (row) => row.Name,
-          cell: (row) => h("span", { title: row.Name }, name(row)),
-        },
-        { name: "Driver", width: "6rem", wide: true, by: (row) => row.Driver, cell: (row) => row.Driver },
-        {
-          name: "Services",
-          width: "1fr",
-          wide: true,
-          cell: (row) => serviceLinks(servicesMounting(row.Name)),
-        },
-        {
-          name: "Created",
-          width: "8rem",
-          by: (row) => row.CreatedAt ?? "",
-          cell: (row) => timeElement(parseTime(row.CreatedAt)),
-        },
-        ...(anyReplicated ? [{ name: "Replicas", width: "3fr", cell: replicasState }] : []),
-        {
-          name: "",
-          width: "10.5rem",
-          cell: (row) => [
-            !isUnsupported("backups") &&
-              h("a", { class: "button small plain", href: backupsHref(row, chosen) }, "Backups"),
-            operatorButton(
-              "Remove",
-              () =>
-                removeObject(
-                  "volume",
-                  name(row),
-                  `${engine}/volumes/${encodeURIComponent(row.Name)}`,
-                  "",
-                  "Its data is deleted permanently.",
-                ),
-              { kind: "small plain" },
-            ),
-          ],
-        },
-      ],
-    }),
+    volumesTable(rows, "No volumes."),
   ];
+}
+
+const scopeButton = () =>
+  swarm.nodes.size > 1 &&
+  swarm.canReachOthers &&
+  button(ui.allNodes ? "Show one node" : "Show all nodes", () => setUi({ allNodes: !ui.allNodes }));
+
+function allNodesView() {
+  const { answers, volumes } = allVolumes();
+  const missing = [...swarm.nodes.keys()].filter((id) => !answers.some(({ node }) => node === id));
+  return [
+    pageTitle("Volumes", "volumes", scopeButton()),
+    missing.length > 0 && h("p", { class: "hint" }, `No data from ${missing.map(hostNameById).join(", ")}: not ready.`),
+    volumesTable(volumes, emptyText(answers, "No volumes.")),
+  ];
+}
+
+/** @param {any[]} volumes Each with its `node`. @param {string} none */
+function volumesTable(volumes, none) {
+  const rows = volumes.filter((volume) => matchesSearch(volume.Name));
+  const anyReplicated = volumes.some(isReplicated);
+  const name = (/** @type {any} */ item) => (item.Name.length === 64 ? shortId(item.Name) : item.Name);
+  return table({
+    name: "volumes",
+    rows,
+    id: (row) => row.node + row.Name,
+    none: emptyMessage(none),
+    columns: [
+      {
+        name: "Name",
+        width: "2fr",
+        by: (row) => row.Name,
+        cell: (row) => h("span", { title: row.Name }, name(row)),
+      },
+      ...(ui.allNodes ? [{ name: "Node", by: placeOf, cell: placeOf }] : []),
+      { name: "Driver", width: "6rem", wide: true, by: (row) => row.Driver, cell: (row) => row.Driver },
+      {
+        name: "Services",
+        width: "1fr",
+        wide: true,
+        cell: (row) => serviceLinks(servicesMounting(row.Name)),
+      },
+      {
+        name: "Created",
+        width: "8rem",
+        by: (row) => row.CreatedAt ?? "",
+        cell: (row) => timeElement(parseTime(row.CreatedAt)),
+      },
+      ...(anyReplicated ? [{ name: "Replicas", width: "3fr", cell: replicasState }] : []),
+      {
+        name: "",
+        width: "10.5rem",
+        cell: (row) => [
+          !isUnsupported("backups") &&
+            h("a", { class: "button small plain", href: backupsHref(row, row.node) }, "Backups"),
+          operatorButton(
+            "Remove",
+            () =>
+              removeObject(
+                "volume",
+                name(row),
+                `${enginePath(row.node)}/volumes/${encodeURIComponent(row.Name)}`,
+                "",
+                "Its data is deleted permanently.",
+              ),
+            { kind: "small plain" },
+          ),
+        ],
+      },
+    ],
+  });
 }
 
 /** @param {any} service */

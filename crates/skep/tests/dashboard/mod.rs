@@ -6,6 +6,7 @@ mod accessibility;
 pub mod browser;
 mod files;
 mod forms;
+mod local_data;
 mod logs;
 mod problems;
 mod runs;
