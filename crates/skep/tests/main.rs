@@ -22,6 +22,7 @@ mod host_files;
 mod identity;
 mod image_exchange;
 mod liveness;
+mod local_data;
 mod networks;
 mod observe;
 mod operations;

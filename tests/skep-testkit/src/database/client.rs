@@ -14,8 +14,8 @@ pub(super) struct Client(BufReader<TcpStream>);
 
 impl Client {
     /// Connects from this thread's network namespace.
-    pub fn connect(address: Ipv4Addr) -> Result<Self> {
-        let stream = TcpStream::connect_timeout(&(address, 5432).into(), CONNECT_TIMEOUT)?;
+    pub fn connect(address: Ipv4Addr, port: u16) -> Result<Self> {
+        let stream = TcpStream::connect_timeout(&(address, port).into(), CONNECT_TIMEOUT)?;
         stream.set_read_timeout(Some(ANSWER_TIMEOUT))?;
         let mut client = Self(BufReader::new(stream));
         client.ask(b"", b"\0\x03\0\0user\0postgres\0\0")?;

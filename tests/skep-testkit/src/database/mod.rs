@@ -20,19 +20,22 @@ use crate::{eventually, images};
 
 pub const SERVICE: &str = "shop_db";
 pub const VOLUME: &str = "shop_pgdata";
+pub const PORT: u16 = 5432;
 pub const IMAGE: &str = "postgres:lab";
 
 /// Makes the database where the volume is empty, as the image `postgres` does. A volume at `/wal` gets its log.
+/// With `SUBFOLDER`, the database is in that folder of the volume.
 const START: &str = r#"#!/bin/sh
-export PATH="$BIN:/usr/bin:/bin" PGDATA=/data/pg
+data=/data${SUBFOLDER:+/$SUBFOLDER}
+export PATH="$BIN:/usr/bin:/bin" PGDATA=$data/pg
 nobody="/usr/bin/setpriv --reuid 65534 --regid 65534 --clear-groups"
 if [ ! -e $PGDATA ]; then
-  rm -rf /data/new; /usr/bin/install -d -o 65534 -m 700 /data/new
+  rm -rf $data/new; /usr/bin/install -d -o 65534 -m 700 $data/new
   [ -d /wal ] && rm -rf /wal/log && /usr/bin/install -d -o 65534 -m 700 /wal/log && wal='-X /wal/log'
-  $nobody initdb $wal -D /data/new -U postgres -A trust --locale C --data-checksums --no-sync || exit
-  echo "host all all all trust" >> /data/new/pg_hba.conf
-  echo "create table rows (id bigint primary key, filler text)" | $nobody postgres --single -D /data/new postgres
-  /usr/bin/sync -f /data ${wal:+/wal}; mv /data/new $PGDATA; /usr/bin/sync -f /data
+  $nobody initdb $wal -D $data/new -U postgres -A trust --locale C --data-checksums --no-sync || exit
+  echo "host all all all trust" >> $data/new/pg_hba.conf
+  echo "create table rows (id bigint primary key, filler text)" | $nobody postgres --single -D $data/new postgres
+  /usr/bin/sync -f $data ${wal:+/wal}; mv $data/new $PGDATA; /usr/bin/sync -f $data
 fi
 exec $nobody postgres -h '*' -k /tmp -c dynamic_shared_memory_type=sysv
 "#;
@@ -121,22 +124,33 @@ fn enter(namespace: &Path) -> Result<()> {
 
 /// Asks the database that a host publishes. Gives the first column of each row.
 pub fn query(host: &Host, sql: &str) -> Result<Vec<String>> {
+    query_at(host, PORT, sql)
+}
+
+/// The same for another published port.
+pub fn query_at(host: &Host, port: u16, sql: &str) -> Result<Vec<String>> {
     let (namespace, address) = (&host.namespace, host.address);
-    let ask = || enter(namespace).and_then(|()| Client::connect(address)?.query(sql));
+    let ask = || enter(namespace).and_then(|()| Client::connect(address, port)?.query(sql));
     let asked = std::thread::scope(|scope| scope.spawn(ask).join());
     asked.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
 /// The ids of all rows, after the database has checked its table and index against each other and their checksums.
 pub fn checked_rows(host: &Host) -> Result<BTreeSet<u64>> {
-    query(
+    checked_rows_at(host, PORT)
+}
+
+fn checked_rows_at(host: &Host, port: u16) -> Result<BTreeSet<u64>> {
+    query_at(
         host,
+        port,
         "create extension if not exists amcheck; select bt_index_check('rows_pkey', true)",
     )?;
-    let faults = query(host, "select msg from verify_heapam('rows')")?;
+    let faults = query_at(host, port, "select msg from verify_heapam('rows')")?;
     ensure!(faults.is_empty(), "the table is corrupt: {faults:?}");
-    let ids = query(
+    let ids = query_at(
         host,
+        port,
         "select id from rows where filler = repeat(md5(id::text), 30)",
     )?;
     ids.iter().map(|id| Ok(id.parse()?)).collect()
@@ -244,7 +258,7 @@ pub fn await_failover(
 /// An error unless the database on a host is whole, and has every acknowledged row but those `lost`.
 pub fn check_nothing_lost(host: &Host, writers: &Writers, lost: &BTreeSet<u64>) -> Result<()> {
     let acknowledged = writers.rows();
-    let there = checked_rows(host)?;
+    let there = checked_rows_at(host, writers.port())?;
     let gone = acknowledged
         .iter()
         .find(|it| !there.contains(&it.id) && !lost.contains(&it.id));

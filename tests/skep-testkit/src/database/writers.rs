@@ -10,7 +10,8 @@ use parking_lot::Mutex;
 use skep_lab::Host;
 
 use super::client::Client;
-use super::enter;
+use super::{PORT, enter, row_after};
+use crate::eventually;
 
 const PAUSE: Duration = Duration::from_millis(20);
 
@@ -32,6 +33,8 @@ pub struct Writers(Arc<Shared>);
 
 #[derive(Debug, Default)]
 struct Shared {
+    port: u16,
+    pause: Duration,
     rows: Mutex<Vec<Row>>,
     count: AtomicU64,
     stop: AtomicBool,
@@ -39,7 +42,16 @@ struct Shared {
 
 impl Writers {
     pub fn start(hosts: &[Host]) -> Self {
-        let shared = Arc::new(Shared::default());
+        Self::start_at(hosts, PORT, PAUSE)
+    }
+
+    /// For another published port, and with this pause after each row.
+    pub fn start_at(hosts: &[Host], port: u16, pause: Duration) -> Self {
+        let shared = Arc::new(Shared {
+            port,
+            pause,
+            ..Shared::default()
+        });
         for (index, host) in hosts.iter().enumerate() {
             let (shared, namespace, address) =
                 (shared.clone(), host.namespace.clone(), host.address);
@@ -47,12 +59,34 @@ impl Writers {
                 enter(&namespace).expect("the host has a network");
                 while !shared.stop.load(Ordering::Relaxed) {
                     // No database is there, or it has ended.
-                    let _ = Client::connect(address).and_then(|client| shared.write(client, index));
-                    std::thread::sleep(PAUSE);
+                    let _ = Client::connect(address, port)
+                        .and_then(|client| shared.write(client, index));
+                    std::thread::sleep(pause);
                 }
             });
         }
         Self(shared)
+    }
+
+    pub fn port(&self) -> u16 {
+        self.0.port
+    }
+
+    /// Waits for a new row. Returns the index of its host.
+    pub fn await_host(&self) -> usize {
+        row_after(self, SystemTime::now(), None).host
+    }
+
+    /// Runs `action` while the database takes rows, and waits for its next run. Returns the index of that run's host.
+    pub fn await_restart(&self, action: impl FnOnce()) -> usize {
+        let before = row_after(self, SystemTime::now(), None);
+        action();
+        eventually("the database takes a row after a restart", || {
+            match self.0.rows.lock().last() {
+                Some(row) if row.run != before.run => Ok(row.host),
+                last => Err(format!("{last:?}")),
+            }
+        })
     }
 
     /// In the order of their acknowledgements.
@@ -96,7 +130,7 @@ impl Shared {
                 sent,
                 acknowledged: SystemTime::now(),
             });
-            std::thread::sleep(PAUSE);
+            std::thread::sleep(self.pause);
         }
         Ok(())
     }
