@@ -5,13 +5,15 @@ use std::fs;
 use skep_testkit::database::IMAGE;
 use skep_testkit::eventually;
 
-use crate::soak::schedule::{Action, Client};
+use crate::local_data::await_problem;
+use crate::soak::schedule::{Action, Client, Storage, Target};
 use crate::soak::site::{self, MANAGERS, PLUGIN_HOST, Site, get, words};
 use crate::soak::stack::{self, Stack, WEB};
-use crate::soak::{backups, invariants, operations};
+use crate::soak::{backups, invariants, local_data, operations};
 
 pub fn run(site: &mut Site, action: Action, client: Client) {
     let (Client::Docker(manager) | Client::Skep(manager)) = client;
+    local_data::apply(site, action, client);
     match action {
         Action::DeployUnchanged => deploy_unchanged(site, client),
         Action::DeployBuild => deploy_build(site, client, manager),
@@ -61,12 +63,14 @@ pub fn run(site: &mut Site, action: Action, client: Client) {
         }
         Action::ExhaustAddresses => exhaust_addresses(site, client),
         Action::Redeploy => {
-            site.remove_stack();
+            site.remove_stacks();
             site.deploy(client, site.stack, "").ok();
+            local_data::deploy_all(site, client);
             invariants::await_service(site);
         }
         Action::Upgrade(index) => upgrade(site, index),
         Action::ReachTasks => operations::reach_tasks(site, manager),
+        Action::MoveData(offset) => local_data::move_volume(site, manager, offset),
         Action::UpgradeSwarm => operations::upgrade_swarm(site, manager),
     }
 }
@@ -87,6 +91,7 @@ pub fn upgrade(site: &mut Site, index: usize) {
 pub fn deploy_unchanged(site: &Site, client: Client) {
     let before = invariants::task_ids(site);
     site.deploy(client, site.stack, "").ok();
+    local_data::deploy_all(site, client);
     invariants::await_convergence(site);
     assert_eq!(
         invariants::task_ids(site),
@@ -137,12 +142,35 @@ fn update_node(site: &Site, client: Client, index: usize, flags: &str) {
     updated.ok();
 }
 
-fn drain(site: &Site, client: Client, index: usize) {
+/// The plain volume moves. The database on the project directory keeps running, and the doctor reports that.
+fn drain(site: &mut Site, client: Client, index: usize) {
+    if site.resolve(Target::Data(Storage::Volume)) == index {
+        // The old release cannot send a volume.
+        upgrade(site, index);
+    }
+    let has_directory = site.resolve(Target::Data(Storage::Directory)) == index;
+    let kept = if has_directory {
+        Storage::Directory.service()
+    } else {
+        ""
+    };
     update_node(site, client, index, "--availability drain");
-    eventually("the drained node has no container", || {
-        let left = site.host(index).docker(&["ps", "-q"]).ok();
-        left.is_empty().then_some(()).ok_or(left)
+    eventually("the drained node has no container that can move", || {
+        let names = site
+            .host(index)
+            .docker(&words("ps --format {{.Names}}"))
+            .ok();
+        let left: String = names
+            .lines()
+            .filter_map(|it| it.split('.').next())
+            .collect();
+        (left == kept).then_some(()).ok_or(names)
     });
+    if has_directory {
+        await_problem(site.host(1), &[kept, &site.host(index).name]);
+    }
+    // The last part of the copy follows the task's stop, and needs the node.
+    assert_ne!(site.resolve(Target::Data(Storage::Volume)), index);
 }
 
 fn set_role(site: &Site, client: Client, index: usize, is_manager: bool) {
@@ -158,9 +186,11 @@ fn set_role(site: &Site, client: Client, index: usize, is_manager: bool) {
 }
 
 /// In the order that the manual gives.
-fn remove_node(site: &Site, index: usize) {
-    let (client, host) = (Client::Docker(0), site.host(index));
+fn remove_node(site: &mut Site, index: usize) {
+    let client = Client::Docker(0);
+    local_data::move_directory_from(site, index);
     drain(site, client, index);
+    let host = site.host(index);
     if index < MANAGERS {
         set_role(site, client, index, false);
     }
@@ -171,7 +201,7 @@ fn remove_node(site: &Site, index: usize) {
     });
 }
 
-fn rejoin(site: &Site, index: usize) {
+fn rejoin(site: &mut Site, index: usize) {
     remove_node(site, index);
     let (client, host) = (Client::Docker(0), site.host(index));
     let role = if index < MANAGERS {

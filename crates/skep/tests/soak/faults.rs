@@ -8,9 +8,9 @@ use nix::unistd::Pid;
 use skep_testkit::{Host, eventually};
 
 use crate::soak::peers::run as run_command;
-use crate::soak::schedule::{Fault, Process, Target};
+use crate::soak::schedule::{Fault, Interruption, Process, Target};
 use crate::soak::site::{HOSTS, Site, start_daemon};
-use crate::soak::{actions, clock, disks, invariants, outages, probes};
+use crate::soak::{actions, clock, disks, invariants, local_data, outages, probes};
 
 /// Undoes a fault of one host.
 pub type Heal = Box<dyn FnOnce(&mut Site, usize)>;
@@ -54,7 +54,21 @@ pub fn run(site: &mut Site, fault: Fault, seconds: u64) {
             invariants::await_service(site);
         }
         Fault::Outage(peer, outage) => outages::run(site, peer, outage, duration),
+        Fault::DuringMove(interruption) => interrupt_move(site, interruption, duration),
     }
+}
+
+/// The move has to complete without another request.
+fn interrupt_move(site: &mut Site, interruption: Interruption, duration: Duration) {
+    let (victim, target) = local_data::begin_move(site, interruption);
+    eprintln!("  on {}", site.host(victim).name);
+    let heal = match interruption.is_power_loss {
+        true => lose_power(site, victim),
+        false => end_daemon(site, victim, Host::kill),
+    };
+    hold(site, Some(victim), duration);
+    heal(site, victim);
+    local_data::await_move(site, target);
 }
 
 /// The others would find faults of that release, so their host is upgraded first.

@@ -9,6 +9,7 @@ use skep_testkit::eventually_within;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
+use crate::soak::local_data;
 use crate::soak::probes::page_in;
 use crate::soak::schedule::Client;
 use crate::soak::site::{HOSTS, MANAGERS, Site, get};
@@ -55,6 +56,7 @@ fn await_service_with(site: &Site, mut meanwhile: impl FnMut()) {
                 && row.acknowledged.elapsed().unwrap_or_default() < Duration::from_secs(2)
         });
         require(has_row, || "the database takes no row".to_owned())?;
+        local_data::take_rows(site, wall)?;
         let status = database::status(site.host(0), VOLUME);
         require(status["Problem"].is_null(), || status.to_string())?;
         database::copy_in(&site.cluster, &status, "can take over").map(drop)
@@ -198,6 +200,7 @@ pub fn check_safety(site: &mut Site, fault: Option<SystemTime>) {
         assert_eq!(lost, None, "{} lacks an acknowledged change", manager.name);
     }
 
+    local_data::check_rows(site);
     assert!(
         !site.writers.saw_two_at_once(),
         "two databases took rows at once"
@@ -223,9 +226,9 @@ pub fn check_safety(site: &mut Site, fault: Option<SystemTime>) {
 
 /// The ids of the tasks that are to run.
 pub fn task_ids(site: &Site) -> BTreeSet<String> {
-    let ids = site.run(
-        Client::Skep(0),
-        "stack ps -q --filter desired-state=running shop",
-    );
-    ids.ok().lines().map(str::to_owned).collect()
+    let ids = ["shop", "plain", "project"].map(|stack| {
+        let line = format!("stack ps -q --filter desired-state=running {stack}");
+        site.run(Client::Skep(0), &line).ok()
+    });
+    ids.join("\n").lines().map(str::to_owned).collect()
 }

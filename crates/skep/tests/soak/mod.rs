@@ -8,6 +8,7 @@ mod disks;
 mod faults;
 mod hygiene;
 mod invariants;
+mod local_data;
 mod operations;
 mod outages;
 mod peers;
@@ -81,7 +82,7 @@ fn the_guarantees_hold_under_faults() {
     replay.current += 1;
     invariants::await_quiet_doctor(&site);
     hygiene::check_idle(&site);
-    site.remove_stack();
+    site.remove_stacks();
     backups::check_all(&mut site);
     hygiene::check_nothing_is_left(&site);
     eprintln!("seed {seed} passed in {:.0?}", begun.elapsed());

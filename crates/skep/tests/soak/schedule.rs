@@ -1,7 +1,7 @@
 //! Draws the steps of a run from a seed. The timing within a step is not reproducible.
 
 use rand::rngs::StdRng;
-use rand::seq::IndexedRandom as _;
+use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand::{Rng as _, SeedableRng as _};
 
 use crate::soak::site::{HOSTS, MANAGERS};
@@ -52,6 +52,8 @@ pub enum Action {
     ReachTasks,
     /// `swarm upgrade`: first a broken program, then one that works.
     UpgradeSwarm,
+    /// `service move` of the plain volume, to the host whose index is higher by this number.
+    MoveData(usize),
 }
 
 /// A host, by its index or by its role at the time of the step.
@@ -62,6 +64,42 @@ pub enum Target {
     /// Of the database's volume.
     Primary,
     Standby,
+    Data(Storage),
+}
+
+/// Where a database without replicas has its files.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Storage {
+    Volume,
+    Directory,
+}
+
+/// A move of the plain volume, during which a host fails.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Interruption {
+    /// From the source's index to the target's.
+    pub offset: usize,
+    pub victim: Victim,
+    pub phase: Phase,
+    /// Otherwise only the daemon is killed.
+    pub is_power_loss: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Victim {
+    Source,
+    Target,
+    Leader,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Phase {
+    /// The target has an incomplete copy.
+    Copying,
+    /// The task has stopped on the source.
+    Stopped,
+    /// The target has the volume under its name.
+    Installed,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -93,6 +131,7 @@ pub enum Fault {
     /// The time of day moves by this many seconds, and back.
     ClockJump(Target, i32),
     Outage(Peer, Outage),
+    DuringMove(Interruption),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -143,7 +182,35 @@ pub fn draw(seed: u64, count: u64, has_old_workers: bool) -> Vec<Step> {
     for step in operations {
         steps.insert(rng.random_range(0..=steps.len()), step);
     }
+    for step in local_data_steps(rng, count) {
+        steps.insert(rng.random_range(0..=steps.len()), step);
+    }
     steps.push(last);
+    steps
+}
+
+fn local_data_steps(rng: &mut StdRng, count: u64) -> Vec<Step> {
+    let mut victims = [Victim::Source, Victim::Target, Victim::Leader];
+    victims.shuffle(rng);
+    let mut steps = Vec::new();
+    for (_, victim) in (0..count.div_ceil(8)).zip(victims.into_iter().cycle()) {
+        let phases = [Phase::Copying, Phase::Stopped, Phase::Installed];
+        let fault = Fault::DuringMove(Interruption {
+            offset: rng.random_range(1..HOSTS),
+            victim,
+            phase: *phases.choose(rng).unwrap(),
+            is_power_loss: rng.random_bool(0.5),
+        });
+        steps.push(Step::Fault(fault, *[1, 3, 12].choose(rng).unwrap()));
+    }
+    if count > 8 {
+        let actions = [
+            Action::MoveData(rng.random_range(1..HOSTS)),
+            Action::Drain(Target::Data(Storage::Volume)),
+            Action::Drain(Target::Data(Storage::Directory)),
+        ];
+        steps.extend(actions.map(|action| Step::Action(action, client(rng))));
+    }
     steps
 }
 

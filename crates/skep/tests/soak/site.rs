@@ -9,6 +9,7 @@ use skep_testkit::database::{self, VOLUME, Writers};
 use skep_testkit::{ChildGuard, Cluster, Host, Output, eventually, images};
 
 use crate::soak::hygiene::Usage;
+use crate::soak::local_data::{self, Databases};
 use crate::soak::peers::{self, Peers, run};
 use crate::soak::probes::Probes;
 use crate::soak::schedule::{Client, Target};
@@ -24,6 +25,7 @@ pub const PLUGIN_HOST: usize = HOSTS - 1;
 pub struct Site {
     pub probes: Probes,
     pub writers: Writers,
+    pub databases: Databases,
     pub peers: Peers,
     plugin: Option<ChildGuard>,
     /// As it was last deployed with success.
@@ -96,6 +98,7 @@ impl Site {
         let mut site = Self {
             probes: Probes::start(&cluster.hosts, &peers),
             writers: Writers::start(&cluster.hosts),
+            databases: Databases::new(&cluster.hosts),
             plugin: Some(peers::start_plugin(&cluster.hosts[PLUGIN_HOST])),
             peers,
             stack: Stack {
@@ -124,6 +127,7 @@ impl Site {
         site.host(1).docker(&["push", "-q", &pushed]).ok();
         site.host(1).docker(&["rmi", &pushed]).ok();
         site.deploy(Client::Docker(0), site.stack, "").ok();
+        local_data::deploy_all(&site, Client::Docker(0));
         invariants::await_service(&site);
         backups::make(&mut site, 0);
         site
@@ -137,6 +141,7 @@ impl Site {
         let state = match target {
             Target::Host(index) => return index,
             Target::Leader => return self.cluster.leader().unwrap(),
+            Target::Data(storage) => return self.databases.writers(storage).await_host(),
             Target::Primary => "writes",
             Target::Standby => "can take over",
         };
@@ -167,9 +172,10 @@ impl Site {
         )
     }
 
-    /// Waits until no container of the stack is left.
-    pub fn remove_stack(&self) {
-        self.run(Client::Docker(0), "stack rm shop").ok();
+    /// Waits until no container of any stack is left.
+    pub fn remove_stacks(&self) {
+        self.run(Client::Docker(0), "stack rm shop plain project")
+            .ok();
         for host in &self.cluster.hosts {
             eventually("the stack's containers are removed", || {
                 let left = get(host, "/containers/json?all=1")?;
