@@ -18,6 +18,7 @@ const BENCHES: &[(&str, &str, &str, &str)] = &[
     ("images", "skep-bench", "--bin", "images"),
     ("managers", "skep-bench", "--bin", "managers"),
     ("volumes", "skep-bench", "--bin", "volumes"),
+    ("move", "skep-bench", "--bin", "moves"),
     ("front", "skep-proxy", "--example", "bench_front"),
     ("dashboard", "skep-bench", "--bin", "dashboard"),
     ("scheduler", "skep-manager", "--example", "bench_scheduler"),
@@ -52,6 +53,9 @@ pub fn run(names: &[String]) -> Result<()> {
     run_command(&mut build)?;
     if chosen.iter().any(|it| !WITHOUT_TOOLS.contains(&it.0)) {
         tools::install_with_newest()?;
+    }
+    if is_chosen("move") {
+        tools::install_rsync()?;
     }
     if chosen.iter().any(|it| !WITHOUT_DAEMON.contains(&it.0)) {
         let program = ["build", "--quiet", "--profile", "dist", "--package", "skep"];

@@ -20,6 +20,7 @@ use anyhow::{Context as _, Result, ensure};
 
 pub use self::programs::NEXTEST_VERSION;
 use crate::compiler::own_path;
+use crate::debian::Archive;
 
 /// Shared by all checkouts on a machine.
 const CACHE: &str = "/var/cache/skep-test-tools";
@@ -51,6 +52,19 @@ pub fn install_with_newest() -> Result<()> {
     step("newest", "sid", || {
         namespace::within(|| plugins::install("sid", "newest/cli-plugins"))?;
         namespace::within(dockerd::install)
+    })
+}
+
+/// Unpacks rsync and an SSH server, which only a benchmark uses. Call it after [`install`].
+pub fn install_rsync() -> Result<()> {
+    let packages = ["rsync", "libpopt0", "openssh-server", "libwrap0"];
+    let archive = Archive {
+        release: "bookworm",
+        architectures: &[],
+    };
+    let _lock = lock()?;
+    step("rsync", &packages.join(" "), || {
+        namespace::within(|| archive.unpack(&packages, |_| false, &path("rsync")))
     })
 }
 
