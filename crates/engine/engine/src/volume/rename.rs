@@ -16,7 +16,7 @@ use crate::error::{EngineError, Result};
 const NEW_RECORD: &str = "volume.json.renamed";
 
 impl Volumes {
-    /// `origin` identifies the operation, for [`Self::is_result_of`]. Stopped containers keep the old name. Blocks.
+    /// `origin` identifies the operation, for [`Self::origin`]. Stopped containers keep the old name. Blocks.
     ///
     /// # Errors
     /// The volume is in use or not on this host's disk, the name is taken, or the disk fails.
@@ -79,13 +79,10 @@ impl Volumes {
         Ok(aside)
     }
 
-    /// Whether this conversion or move has produced the volume.
+    /// The id of the conversion or move that has produced the volume.
     #[must_use]
-    pub fn is_result_of(&self, name: &str, origin: &str) -> bool {
-        let known = self.known();
-        known
-            .get(name)
-            .is_some_and(|it| it.record.conversion == origin)
+    pub fn origin(&self, name: &str) -> Option<String> {
+        Some(self.known().get(name)?.record.conversion.clone()).filter(|it| !it.is_empty())
     }
 }
 

@@ -71,7 +71,7 @@ impl ReplicatedVolume {
     /// Whether this conversion has produced the host's volume of this name.
     #[must_use]
     pub fn is_result_of(&self, conversion: &str) -> bool {
-        self.volumes.is_result_of(&self.name, conversion)
+        self.volumes.origin(&self.name).as_deref() == Some(conversion)
     }
 
     /// Renames the host's local volume of this name, and puts this volume's record in its place.

@@ -77,14 +77,13 @@ impl Backups {
     }
 
     async fn choice(&self, request: &RestoreRequest) -> Result<Choice> {
-        let found = self
-            .0
-            .engine
-            .volumes()
-            .inspect(&request.choice.volume)
-            .await;
+        let (volumes, name) = (self.0.engine.volumes(), &request.choice.volume);
+        let found = volumes.inspect(name).await;
+        // After a move, this host's own backups are from before the volume was elsewhere.
+        let has_arrived =
+            found.as_ref().is_ok_and(|it| it.scope == "local") && volumes.origin(name).is_some();
         Ok(Choice {
-            is_absent: found.is_err_and(|it| it.kind() == ErrorKind::NotFound),
+            was_elsewhere: has_arrived || found.is_err_and(|it| it.kind() == ErrorKind::NotFound),
             replicas: self.replicas(&request.choice.volume).await?,
             ..request.choice.clone()
         })

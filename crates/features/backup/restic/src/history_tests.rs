@@ -83,7 +83,7 @@ fn a_restore_takes_the_newest_backup_of_the_volume_or_refuses_to_guess() {
 fn a_host_without_the_volume_never_takes_an_outdated_backup() {
     let choice = Choice {
         volume: "db".to_owned(),
-        is_absent: true,
+        was_elsewhere: true,
         ..Choice::default()
     };
     let kinds = ["a:X", "b:X", "b:Y", "a:local", "b:local", "a:old", "b:old"];

@@ -1,12 +1,12 @@
 //! Shows schedules and hooks to clients: as the update status, as a history, and as problems.
 
 use prost_types::Timestamp;
-use skep_manager::support::{Mode, reads_cronjob_labels};
+use skep_manager::support::reads_cronjob_labels;
 use skep_objects::api::encode::unix_time;
 use skep_objects::jobs::{HOOK_MESSAGE, Run, RunResult, SCHEDULED_MESSAGE, ServiceRuns, Trigger};
 use skep_objects::problems::{Level, Problem, Subject};
 use skep_objects::swarmkit::update_status::UpdateState;
-use skep_objects::swarmkit::{Service, Task, UpdateStatus};
+use skep_objects::swarmkit::{Service, UpdateStatus};
 use skep_store::{StoreObject as _, TxError, View};
 
 use crate::records::{HookState, PendingSpec, ScheduleState, ServiceRecord as _};

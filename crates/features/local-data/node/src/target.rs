@@ -153,7 +153,7 @@ pub fn withdraw(context: &Context, id: &str, assignment: &MoveAssignment) {
     for name in assignment
         .volumes
         .iter()
-        .filter(|it| volumes.is_result_of(it, id))
+        .filter(|it| volumes.origin(it).as_deref() == Some(id))
     {
         if let Err(error) = volumes.set_aside(name, id) {
             warn!(volume.name = name, %error, "setting aside the copy of a failed move failed");

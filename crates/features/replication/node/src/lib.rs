@@ -45,8 +45,7 @@ use std::time::Duration;
 use skep_agent::{ManagerSession, NodeService, ServiceContext};
 use skep_async_trait::async_trait;
 use skep_lease::messages::Assignments;
-use skep_rpc::BlockingLink;
-use skep_rpc::{NodeStream, ReplicationStream};
+use skep_rpc::{BlockingLink, NodeProtocol, NodeStream};
 use skep_supervisor::StatusHandle;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
@@ -88,11 +87,11 @@ impl NodeService for ReplicationNode {
     }
 
     fn accepts(&self, stream: &NodeStream) -> bool {
-        skep_rpc::NodeProtocol::of(stream) == skep_rpc::NodeProtocol::Replication
+        NodeProtocol::of(stream) == NodeProtocol::Replication
     }
 
     async fn serve(self: Arc<Self>, stream: NodeStream, node: String) {
-        self.receive(stream.into(), node).await;
+        self.receive(stream, node).await;
     }
 
     /// Mounts stay, and the next agent finds them.
@@ -194,7 +193,7 @@ impl ReplicationNode {
     }
 
     /// Serves another node until it disconnects.
-    async fn receive(&self, stream: ReplicationStream, node: String) {
+    async fn receive(&self, stream: NodeStream, node: String) {
         let wire = BlockingLink::new(
             stream,
             self.context.runtime.clone(),

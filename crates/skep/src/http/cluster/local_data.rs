@@ -39,7 +39,7 @@ fn leader(call: &Call) -> Result<DataMovesClient<Channel>> {
 
 fn explain(status: Status) -> ApiError {
     match status.code() {
-        Code::Unimplemented => ApiError::invalid(
+        Code::Unimplemented => ApiError::not_implemented(
             "the leader runs dockerd or an older skep, which does not track local data",
         ),
         Code::Aborted => ApiError::unavailable(status.message()),

@@ -25,15 +25,18 @@ pub enum Decision {
     Anywhere,
     /// This node, if the task can run there.
     Prefer(String),
-    /// This node or none.
-    Require {
-        node: String,
-        source: String,
-        /// The data is to leave the node. Until then the task may run there despite a drain or its constraints.
-        is_leaving: bool,
-    },
+    Require(Required),
     /// Until a node or a record changes, or at most for this time.
     Wait(String, Duration),
+}
+
+/// The only node on which a task can run.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Required {
+    pub node: String,
+    pub source: String,
+    /// The status of a move off the node. Until that ends, the task may run there despite a drain or its constraints.
+    pub moving: Option<String>,
 }
 
 /// Also stores the claims on data that it finds. `is_allowed` says whether a node meets the task's constraints.
@@ -79,11 +82,11 @@ pub fn decide(
     }
     Ok(match node.map(|it| state(it)) {
         Some(State::Ready) if data.is_required || is_one_off || moving.is_some() => {
-            Decision::Require {
+            Decision::Require(Required {
                 node: claim.node.clone(),
                 source: claim.source.clone(),
-                is_leaving: moving.is_some(),
-            }
+                moving: moving.map(|it| it.status(tx)),
+            })
         }
         Some(State::Ready) => Decision::Prefer(claim.node.clone()),
         // It will be ready or down in a moment.

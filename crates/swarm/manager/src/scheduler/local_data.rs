@@ -5,24 +5,26 @@ use std::time::Duration;
 
 use skep_lease::replica_set::mounts;
 use skep_objects::swarmkit::node_spec::Availability;
-use skep_objects::swarmkit::{Node, Task};
+use skep_objects::swarmkit::{Node, Task, TaskState};
+use skep_objects::timestamp::unix_nanos;
 use skep_store::records::Record as _;
 use skep_store::{Event, Object, TxError, View};
+use skep_template::task::service_name;
 
 use super::assign::ASSIGNED;
 use super::filter::{Refusal, Refusals, Requirements};
 use super::groups::with_problem;
+use super::nodes::{NodeIndex, NodeState};
 use super::{GroupKey, Scheduler, requirements};
 use crate::clock::MonotonicTime;
 use crate::data_location::claim::{Claim, has_never_run};
 use crate::data_location::data_move::DataMove;
 use crate::data_location::inventory::{Inventory, NodeVolume, PathSearch};
 use crate::data_location::names::{describe, hostname};
-use crate::data_location::placement::{Decision, decide};
+use crate::data_location::placement::{Decision, Required, decide};
 use crate::data_location::slot::DataSlot;
 use crate::pass::Pass;
-use crate::transitions;
-use crate::transitions::is_live;
+use crate::transitions::{self, is_live};
 use crate::volumes::replicated::named;
 
 /// The tasks that wait for their data. They are in no group, so that the other slots of their service go on.
@@ -83,82 +85,118 @@ impl Scheduler {
         {
             return slot.claims(pass.tx).map(|_| false).map_err(Into::into);
         }
-        let mut needs = Requirements {
+        let needs = Requirements {
             volumes: self.preassigned_choices(task, pass.tx),
             ..requirements(task)
         };
         let is_allowed = |node: &Node| needs.kind.meets_constraints(node);
-        let (node, required) = match decide(pass.tx, slot, task, &is_allowed, pass.now)? {
-            Decision::Anywhere => return Ok(false),
+        match decide(pass.tx, slot, task, &is_allowed, pass.now)? {
+            Decision::Anywhere => Ok(false),
             Decision::Wait(why, time) => {
                 let due = (time != Duration::MAX).then(|| pass.now.monotonic + time);
                 self.data_waiters.deadline =
                     due.into_iter().chain(self.data_waiters.deadline).min();
-                return self.wait(task, "", &why, pass);
+                self.wait(task, "", &why, pass)
             }
-            Decision::Prefer(node) => (node, None),
-            Decision::Require {
-                node,
-                source,
-                is_leaving,
-            } => (node, Some((source, is_leaving))),
+            Decision::Prefer(node) => self.prefer(slot, task, &node, needs, pass),
+            Decision::Require(required) => self.require(slot, task, &required, needs, pass),
+        }
+    }
+
+    /// Also returns how many tasks of the service the node has.
+    fn state_of(&mut self, node: &str, task: &Task) -> Option<(NodeIndex, &NodeState, u32)> {
+        let (service, at) = (
+            self.cluster.service_index(&task.service_id),
+            self.cluster.node_index(node)?,
+        );
+        Some((
+            at,
+            self.cluster.node(at)?,
+            self.cluster.tasks_of(service, at),
+        ))
+    }
+
+    fn prefer(
+        &mut self,
+        slot: &DataSlot,
+        task: &Task,
+        node: &str,
+        needs: Requirements,
+        pass: &mut Pass<'_>,
+    ) -> Result<bool, TxError> {
+        let placed = slot.tasks(pass.tx).filter(|it| !it.node_id.is_empty());
+        let last = placed.max_by_key(|it| it.meta.as_ref()?.created_at.as_ref().map(unix_nanos));
+        let was_rejected =
+            last.is_some_and(|it| it.node_id == node && it.has_stopped() && has_never_run(it));
+        let found = self.state_of(node, task);
+        let Some((at, state, here)) =
+            found.filter(|it| !was_rejected && needs.kind.accepts(&it.1.node))
+        else {
+            return Ok(false);
         };
-        let service = self.cluster.service_index(&task.service_id);
-        let found = self.cluster.node_index(&node);
-        let Some((at, state)) = found.and_then(|at| Some((at, self.cluster.node(at)?))) else {
-            return Ok(required.is_some() && self.wait(task, "", "", pass)?);
+        match needs.refusal_by_others(state, here) {
+            None => self.assign_in_turn(task, (node, at), needs, pass),
+            Some(_) if has_predecessor(pass.tx, task, node) => self.wait(task, node, "", pass),
+            Some(_) => Ok(false),
+        }
+    }
+
+    fn require(
+        &mut self,
+        slot: &DataSlot,
+        task: &Task,
+        required: &Required,
+        mut needs: Requirements,
+        pass: &mut Pass<'_>,
+    ) -> Result<bool, TxError> {
+        let Required {
+            node,
+            source,
+            moving,
+        } = required;
+        let Some((at, state, here)) = self.state_of(node, task) else {
+            return self.wait(task, "", "", pass);
         };
-        let here = self.cluster.tasks_of(service, at);
-        let earlier = || slot.tasks(pass.tx).filter(|it| it.node_id == *node);
-        let Some((source, is_leaving)) = required else {
-            let placed = slot.tasks(pass.tx).filter(|it| !it.node_id.is_empty());
-            let last = placed.max_by_key(|it| {
-                it.meta
-                    .as_ref()
-                    .and_then(|it| it.created_at)
-                    .map(|it| (it.seconds, it.nanos))
-            });
-            let was_rejected =
-                last.is_some_and(|it| it.node_id == *node && it.has_stopped() && has_never_run(it));
-            let gains_room = earlier().any(|it| !is_live(it) && !it.has_stopped());
-            return match needs.refusal(state, here) {
-                None if !was_rejected => {
-                    self.assign(task, at, needs, ASSIGNED, pass).map(|()| true)
-                }
-                Some(_) if gains_room && needs.kind.accepts(&state.node) => {
-                    self.wait(task, &node, "", pass)
-                }
-                _ => Ok(false),
-            };
-        };
-        if is_leaving && earlier().next().is_some() {
+        if moving.is_some() && slot.tasks(pass.tx).any(|it| it.node_id == **node) {
             needs.kind.drop_constraints();
         }
         // A paused node keeps the slots that it has.
         let spec = state.node.spec.as_ref();
         let is_closed =
-            !is_leaving && spec.is_some_and(|it| it.availability() == Availability::Drain);
+            moving.is_none() && spec.is_some_and(|it| it.availability() == Availability::Drain);
         let refusal = is_closed.then_some(Refusal::NotReady);
         let refusal = refusal
             .or(needs.kind.refusal(&state.node))
             .or(needs.refusal_by_others(state, here));
         let Some(refusal) = refusal else {
-            return self.assign(task, at, needs, ASSIGNED, pass).map(|()| true);
+            return self.assign_in_turn(task, (node, at), needs, pass);
         };
-        let why = match DataMove::of(pass.tx, slot, &node)? {
-            Some(moving) => moving.status(pass.tx),
-            None => {
-                let mut refusals = Refusals::of(&needs);
-                refusals.add(refusal);
-                let text = with_problem(refusals.no_suitable_node(), needs.volumes.as_deref());
-                format!(
-                    "{text}: {} is on {}",
-                    describe(&source),
-                    hostname(pass.tx, &node)
-                )
-            }
-        };
-        self.wait(task, &node, &why, pass)
+        let why = moving.clone().unwrap_or_else(|| {
+            let mut refusals = Refusals::of(&needs);
+            refusals.add(refusal);
+            let text = with_problem(refusals.no_suitable_node(), needs.volumes.as_deref());
+            format!(
+                "{text}: {} is on {}",
+                describe(source),
+                hostname(pass.tx, node)
+            )
+        });
+        self.wait(task, node, &why, pass)
+    }
+
+    /// After a quick stop and start, or a new deployment, two databases would open the same files. A task that is only to
+    /// get ready is started later by the orchestrator.
+    fn assign_in_turn(
+        &mut self,
+        task: &Task,
+        (node, at): (&str, NodeIndex),
+        needs: Requirements,
+        pass: &mut Pass<'_>,
+    ) -> Result<bool, TxError> {
+        if task.wanted_state() > TaskState::Ready && has_predecessor(pass.tx, task, node) {
+            return self.wait(task, node, "waiting for the previous task to stop", pass);
+        }
+        self.assign(task, at, needs, ASSIGNED, pass).map(|()| true)
     }
 
     fn wait(
@@ -220,4 +258,14 @@ impl Scheduler {
             None => {}
         }
     }
+}
+
+/// Whether an earlier task of the slot is still stopping on the node. Its service may have been removed.
+fn has_predecessor(view: &View, task: &Task, node: &str) -> bool {
+    view.tasks_by_node(node).any(|it| {
+        it.slot == task.slot
+            && (TaskState::Assigned..=TaskState::Running).contains(&it.observed_state())
+            && (!is_live(it) || it.service_id != task.service_id)
+            && service_name(it) == service_name(task)
+    })
 }

@@ -7,6 +7,7 @@ mod drain;
 mod global;
 mod history;
 mod jobs;
+mod local_data;
 mod placement;
 mod random;
 mod rebalance;

@@ -156,7 +156,6 @@ pub(super) async fn deploy(
     create_networks(context, name, stack).await?;
     let deployment = Deployment {
         context,
-        stack: name,
         resolve: options.resolve,
         digests,
         with_auth: options.with_auth,

@@ -38,7 +38,6 @@ impl ImageResolution {
 /// The settings for creating and updating services.
 pub(super) struct Deployment<'a> {
     pub context: &'a Context,
-    pub stack: &'a str,
     pub resolve: ImageResolution,
     /// Filled if all registries were asked at once. Without an answer here, each is asked in turn.
     pub digests: Digests,

@@ -140,8 +140,8 @@ pub struct Choice {
     pub host: String,
     /// Set if this host has a replicated volume of the name.
     pub replicas: Option<Replicas>,
-    /// This host has no volume of the name, so its own backups may be from before the volume moved away.
-    pub is_absent: bool,
+    /// This host lacks the volume, or got it by a move. So its own backups may be outdated.
+    pub was_elsewhere: bool,
     /// The first digits of its id, or a time: then the last one that was made until then. Empty: the last one.
     pub moment: String,
 }
@@ -274,7 +274,7 @@ impl Choice {
         let own = own.map_or(Origin::Local, |it| Origin::Replicated(&it.id));
         let is_replicated = |origin| matches!(origin, Origin::Replicated(_));
         let may_be_same = match other.origin() {
-            _ if self.is_absent => true,
+            _ if self.was_elsewhere => true,
             // The volume may have been converted to a local one, also without this host's knowledge.
             Origin::Local => {
                 is_replicated(found.origin())

@@ -225,6 +225,7 @@ fn storage_of_driver(name: &str, options: &Value) -> Storage {
     match name {
         "" | "local" if options.as_object().is_none_or(|it| it.is_empty()) => Storage::Local,
         "skep" if options.get("copies").is_some_and(|it| it != "1") => Storage::Cluster,
+        "skep" => Storage::Local,
         _ => Storage::Other,
     }
 }
