@@ -27,6 +27,7 @@ const NOT_LABELS: &[&str] = &[
     "skep.image=",
     "skep.incomplete",
     "skep.local=",
+    "skep.manual",
     "skep.replicated=",
     "skep.with=",
     // A field of build cache manifests, and the domain of the fallback certificate.

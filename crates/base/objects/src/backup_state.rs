@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 /// The last run that made a backup.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Run {
-    /// Where the repository is.
+    /// A URL or a path, as in `skep.backup.to`.
     pub destination: String,
     /// The repository's id.
     pub repository: String,

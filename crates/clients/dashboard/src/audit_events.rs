@@ -339,6 +339,10 @@ mod tests {
         ] {
             assert_eq!(said(Method::POST, target, &before, &body), expect);
         }
+    }
+
+    #[test]
+    fn objects_are_named_by_their_state_or_their_path() {
         let container = json!({"Name": "/db"});
         let path = "nodes/n/engine/containers/c/restart";
         assert_eq!(

@@ -22,7 +22,7 @@ use crate::node_link::{NodeProtocol, connect_node};
 const MAX_MESSAGE_BYTES: usize = 1 << 20;
 const BUFFER_BYTES: usize = 128 * 1024;
 
-/// Its reads and writes block.
+/// Must not be used on a thread of the runtime.
 #[derive(Debug)]
 pub struct BlockingLink {
     stream: BufStream<TlsStream<TcpStream>>,

@@ -20,7 +20,7 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// A connection that another node has opened.
 pub type NodeStream = TlsStream<TcpStream>;
 
-/// What a connection is for.
+/// Selects the node service that gets a connection, by ALPN.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NodeProtocol {
     /// Images, by the distribution API.

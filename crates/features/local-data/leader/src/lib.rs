@@ -15,3 +15,6 @@ mod server;
 mod service;
 
 pub use service::LocalDataLeader;
+
+#[cfg(test)]
+mod tests;

@@ -35,7 +35,7 @@ pub enum Phase {
     Failed,
 }
 
-/// How far the source is.
+/// The source's last report, on which the next phase depends.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Progress {
     /// It waits for other moves, or for the target's images.

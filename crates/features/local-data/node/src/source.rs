@@ -92,7 +92,7 @@ async fn set_aside(context: &Context, id: &str, name: &str) -> Result<(), Failur
     Ok(())
 }
 
-/// One connection to the target.
+/// Counts the bytes on their way to the target.
 struct Transfer<'a> {
     context: &'a Context,
     id: &'a str,

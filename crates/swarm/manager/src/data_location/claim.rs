@@ -7,7 +7,7 @@ use skep_objects::swarmkit::{Task, TaskState};
 use skep_store::View;
 use skep_store::records::{Json, NamedRecord, Record};
 
-use super::names::{Read, hostname, prefix, with_prefix};
+use super::names::{Read, hostname, prefix};
 use crate::rejections::has_never_started;
 use crate::transitions::is_live;
 
@@ -61,7 +61,7 @@ impl Claim {
 
     /// The stored claims of all slots on a source.
     pub fn on(view: &View, source: &str) -> Read<Vec<Self>> {
-        with_prefix(view, &prefix("data-claim", source))
+        Self::with_id_prefix(view, &prefix("data-claim", source))
     }
 
     /// This claim, or the previous one if no task has run on the node.

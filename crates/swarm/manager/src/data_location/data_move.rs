@@ -8,7 +8,7 @@ use skep_objects::swarmkit::Task;
 use skep_store::View;
 use skep_store::records::{Json, NamedRecord, Record};
 
-use super::names::{Read, count, describe, hostname, is_path, with_prefix};
+use super::names::{Read, describe, hostname, is_path};
 use super::slot::DataSlot;
 
 /// After so many failures a move is reported as failed, and a requested one is given up.
@@ -53,7 +53,7 @@ impl NamedRecord for DataMove {
 
 impl DataMove {
     pub fn leaving(view: &View, node: &str) -> Read<Vec<Self>> {
-        with_prefix(view, &prefix(node))
+        Self::with_id_prefix(view, &prefix(node))
     }
 
     pub fn by_id(view: &View, from: &str, id: &str) -> Read<Option<Self>> {
@@ -70,7 +70,7 @@ impl DataMove {
     #[must_use]
     pub fn keeps(view: &View, task: &Task) -> bool {
         let has_move = |slot| !matches!(Self::of(view, &slot, &task.node_id), Ok(None));
-        count(view, &prefix(&task.node_id), 1) > 0
+        Self::has_id_prefix(view, &prefix(&task.node_id), 1)
             && view.node(&task.node_id).is_some()
             && DataSlot::of_task(view, task).is_some_and(has_move)
     }

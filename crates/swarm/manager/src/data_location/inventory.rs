@@ -10,9 +10,9 @@ use skep_objects::swarmkit::Node;
 use skep_store::View;
 use skep_store::records::{Json, NamedRecord, Record};
 
-use super::names::{Read, count, prefix, with_prefix};
+use super::names::{Read, prefix};
 
-/// One volume of one node.
+/// A named volume as its node last reported it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeVolume {
     pub volume: String,
@@ -24,7 +24,7 @@ pub struct NodeVolume {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Inventory {
     pub node: String,
-    /// Where other nodes reach it.
+    /// The source of a move connects to this.
     pub addr: SocketAddr,
     pub volumes: BTreeSet<String>,
     /// It is from a backup of the swarm.
@@ -64,12 +64,12 @@ impl NodeVolume {
 
     /// The volumes of this name on the nodes' own disks.
     pub fn local(view: &View, volume: &str) -> Read<Vec<Self>> {
-        with_prefix(view, &Self::prefix(volume, false))
+        Self::with_id_prefix(view, &Self::prefix(volume, false))
     }
 
     pub(super) fn has_at_least(view: &View, volume: &str, copies: u64) -> bool {
         let copies = usize::try_from(copies).unwrap_or(usize::MAX);
-        count(view, &Self::prefix(volume, false), copies) == copies
+        Self::has_id_prefix(view, &Self::prefix(volume, false), copies)
     }
 
     /// Whether the node has the volume on its own disk.
@@ -80,7 +80,7 @@ impl NodeVolume {
 
     /// Whether any node has it from a plugin or a file server.
     pub(super) fn is_remote(view: &View, volume: &str) -> bool {
-        count(view, &Self::prefix(volume, true), 1) > 0
+        Self::has_id_prefix(view, &Self::prefix(volume, true), 1)
     }
 
     pub fn of(view: &View, volume: &str, node: &str) -> Read<Option<Self>> {

@@ -3,9 +3,8 @@
 use std::fmt::Write as _;
 
 use sha2::{Digest as _, Sha256};
-use skep_objects::swarmkit::Resource;
 use skep_store::View;
-use skep_store::records::{Record, UnreadableRecord, decode};
+use skep_store::records::UnreadableRecord;
 
 use crate::volumes::replicated::host;
 
@@ -18,16 +17,6 @@ pub(super) fn prefix(kind: &str, source: &str) -> String {
         let _ = write!(name, "{byte:02x}");
     }
     name + "/"
-}
-
-/// Reads only the records that it returns.
-pub(super) fn with_prefix<T: Record>(view: &View, prefix: &str) -> Read<Vec<T>> {
-    let found = view.by_id_prefix::<Resource>(prefix);
-    found.map(|it| decode(it)).collect()
-}
-
-pub(super) fn count(view: &View, prefix: &str, at_most: usize) -> usize {
-    view.by_id_prefix::<Resource>(prefix).take(at_most).count()
 }
 
 /// A source is the name of a volume, or an absolute path.

@@ -219,18 +219,18 @@ impl Scheduler {
     /// Returns the waiting tasks that an event may help to their groups.
     pub(super) fn wake_data_waiters(&mut self, event: &Event, view: &View) {
         let kinds = [
-            Claim::KIND,
-            DataMove::KIND,
-            Inventory::KIND,
-            NodeVolume::KIND,
-            PathSearch::KIND,
+            Claim::name_in,
+            DataMove::name_in,
+            Inventory::name_in,
+            NodeVolume::name_in,
+            PathSearch::name_in,
         ];
         let woken = match event.object() {
             _ if self.data_waiters.by_node.is_empty() => return,
             Some(Object::Task(task)) if !task.node_id.is_empty() => {
                 self.data_waiters.by_node.remove(task.node_id.as_str())
             }
-            Some(Object::Resource(it)) if kinds.contains(&&*it.kind) => {
+            _ if kinds.iter().any(|name_in| name_in(event).is_some()) => {
                 return self.wake_all_data_waiters(view);
             }
             Some(Object::Node(_) | Object::Service(_) | Object::Cluster(_) | Object::Volume(_)) => {

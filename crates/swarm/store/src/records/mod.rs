@@ -10,7 +10,7 @@ use std::sync::Arc;
 use prost_types::Timestamp;
 pub use skep_objects::records::UnreadableRecord;
 use skep_objects::records::{check_version, stored_version};
-use skep_objects::swarmkit::{Annotations, Extension, Resource};
+use skep_objects::swarmkit::{Annotations, Extension, Resource, StoreSnapshot};
 
 pub use self::encoding::{Content, Empty, Encoding, Json};
 use crate::{Event, Object, StoreObject as _, Tx, TxError, View};
@@ -55,6 +55,31 @@ pub trait Record: Sized {
         let all = view.resources_by_kind(Self::KIND);
         let named = all.filter(move |it| it.name().starts_with(prefix));
         named.map(|it| Ok((it.name().to_owned(), decode(it)?)))
+    }
+
+    /// Like [`Self::with_prefix`] for records whose id is their name, but it reads no others.
+    fn with_id_prefix(view: &View, prefix: &str) -> Result<Vec<Self>, UnreadableRecord> {
+        let found = view.by_id_prefix::<Resource>(prefix);
+        found.map(|it| decode(it)).collect()
+    }
+
+    /// Whether at least so many ids begin with `prefix`. It decodes nothing.
+    fn has_id_prefix(view: &View, prefix: &str, least: usize) -> bool {
+        view.by_id_prefix::<Resource>(prefix).take(least).count() == least
+    }
+
+    /// Changes the records of this kind in a backup, and keeps those for which `keep` is true. Unreadable ones stay.
+    fn retain_in(snapshot: &mut StoreSnapshot, mut keep: impl FnMut(&mut Self) -> bool) {
+        snapshot.resources.retain_mut(|stored| {
+            let Some(Ok(mut record)) = (stored.kind == Self::KIND).then(|| decode(stored)) else {
+                return true;
+            };
+            let is_kept = keep(&mut record);
+            if let Ok(changed) = encode(&record, stored.name(), Some(stored)) {
+                *stored = changed;
+            }
+            is_kept
+        });
     }
 
     /// The records of this kind, each decoded or an error.

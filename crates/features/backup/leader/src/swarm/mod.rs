@@ -26,7 +26,7 @@ const JOB_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 /// A backup that is this late is a problem.
 const MAX_DELAY: Duration = Duration::from_secs(60 * 60);
 
-/// Where a swarm's backups go.
+/// The destination of a swarm's backups, with its credentials.
 #[expect(missing_debug_implementations, reason = "it has a password")]
 pub struct Repository {
     pub destination: String,

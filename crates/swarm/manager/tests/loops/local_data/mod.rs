@@ -149,7 +149,7 @@ fn moves(sim: &Sim) -> Vec<DataMove> {
     DataMove::all(&sim.view()).map(Result::unwrap).collect()
 }
 
-/// What the source reports next.
+/// None in the phases in which the source waits.
 fn next_progress(moving: &DataMove) -> Option<Progress> {
     match moving.phase {
         Phase::Copying => Some(Progress::Synced),
