@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use skep_testkit::Cluster;
+use skep_testkit::{Cluster, eventually};
 
 use crate::backups::{content, skep};
 
@@ -43,10 +43,17 @@ fn a_manager_finds_the_node_of_a_volume_and_restores_there_only_when_that_is_mea
         one.name
     )));
     skep(manager, "volume rm data").ok();
-    let service =
-        "service create -d --no-resolve-image --replicas 0 --mount source=data,target=/data none";
+    let service = "service create -d --name db --no-resolve-image --replicas 0 --mount source=data,target=/data none";
     skep(manager, service).ok();
     assert!(is_restored_after("restore data"));
+
+    skep(manager, "service scale -d db=1").ok();
+    eventually("the service has found its volume", || {
+        let node = skep(manager, "service ps --format {{.Node}} db").ok();
+        node.contains(&one.name).then_some(()).ok_or(node)
+    });
+    skep(manager, "service rm db").ok();
+    assert!(is_restored_after("restore data"), "the service may return");
 
     skep(two, "volume create data").ok();
     let why = format!(

@@ -95,7 +95,11 @@ fn a_host_without_the_volume_never_takes_an_outdated_backup() {
             assert_eq!(found.id.bytes()[0], 2, "{words}");
         }
     }
-    choice.find(&snapshots("b:local a:local"), "a").unwrap();
+    let moved = snapshots("b:local a:local");
+    choice.find(&moved, "a").unwrap();
+    let moment = moved[0].time.to_string();
+    let refused = Choice { moment, ..choice }.find(&moved, "a").unwrap_err();
+    assert!(refused.to_string().contains("--host"), "{refused}");
 }
 
 /// The numbers of the snapshots that are removed after the last one.

@@ -3,6 +3,7 @@
 use futures::StreamExt as _;
 use skep_lease::replica_set::mounts;
 use skep_lease::{ReplicaSet, VolumeRecord as _};
+use skep_manager::local_data::Claim;
 use skep_objects::swarmkit::{self as proto, mount, node_status::State};
 
 use super::volume_names::{CONCURRENT_NODES, NODE_TIMEOUT, inspect, is_own, is_plain, name_of};
@@ -14,7 +15,7 @@ use crate::http::error::{ApiError, Result};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Search {
     Any,
-    /// Those that a service mounts. A restore under any other name creates a volume on this node.
+    /// Those that a service mounts or has mounted. A restore under any other name creates a volume on this node.
     OfServices,
 }
 
@@ -42,7 +43,10 @@ pub async fn find(call: &Call, name: &str, search: Search) -> Result<Option<Stri
         })?;
         return Ok(Some(primary.to_owned()).filter(|it| Some(it) != own.as_ref()));
     }
-    if search == Search::OfServices && !is_mounted_by_service(&manager, name).await? {
+    // A service that is deployed again returns to its volume.
+    let is_claimed = !Claim::on(&call.api.swarm.view()?, name).is_ok_and(|it| it.is_empty());
+    if search == Search::OfServices && !is_claimed && !is_mounted_by_service(&manager, name).await?
+    {
         return Ok(None);
     }
     other_node_with(call, &manager, name).await

@@ -240,7 +240,7 @@ async fn restore(context: &Context, matches: &Matches) -> Result<(), CliError> {
     match quiet {
         true => println!("{volume}"),
         false => println!(
-            "Restored {volume} as of {} on {}",
+            "Restored {volume} as of {}, from a backup made on {}",
             local_text(text(&backup, "/Time")),
             text(&backup, "/Host")
         ),

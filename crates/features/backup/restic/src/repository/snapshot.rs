@@ -175,9 +175,11 @@ impl Choice {
                 let history = self.history(&of_volume, own_host)?;
                 let (own, others): (Vec<_>, Vec<_>) =
                     candidates.partition(|it| history.contains(it));
-                if let Some(found) = own.last()
-                    && others.iter().any(|it| self.may_supersede(it, found))
-                {
+                let is_better = |it: &&Snapshot| {
+                    own.last()
+                        .map_or(self.was_elsewhere, |found| self.may_supersede(it, found))
+                };
+                if others.iter().any(is_better) {
                     return Err(self.ambiguous(&of_volume));
                 }
                 if until.is_none() {
