@@ -26,7 +26,7 @@ fn a_hook_runs_once_before_any_task_changes() {
     sh(host, "docker service update --label-add a=b web").ok();
     assert_eq!(sh(host, LOG).ok(), "start bad end bad start 1 end 1 task 1");
     a_failure_changes_nothing(host);
-    a_hook_moves_with_a_service_that_has_a_volume(host);
+    a_hook_runs_with_the_volume_before_a_constraint_moves_it(host);
     hooks_follow_each_other_across_a_failover(&mut cluster);
     a_stack_is_built_and_migrated_once(&cluster.hosts[0]);
     no_hook_starts_while_one_may_run_on_a_lost_node(&mut cluster);
@@ -59,13 +59,14 @@ fn a_failure_changes_nothing(host: &Host) {
     assert_eq!(sh(host, state).ok(), before);
 }
 
-fn a_hook_moves_with_a_service_that_has_a_volume(host: &Host) {
+fn a_hook_runs_with_the_volume_before_a_constraint_moves_it(host: &Host) {
     let script = "docker $create --name db --mount src=data,dst=/data --constraint node.hostname==host4 -e 'N={{.Node.Hostname}}' \\
-          -l skep.pre-deploy.timeout=20s -l 'skep.pre-deploy=sh -c \"echo $N >>/out/nodes\"' box:1 sleep 999
+          -l skep.pre-deploy.timeout=20s -l 'skep.pre-deploy=sh -c \"echo $N >>/data/hooks\"' \\
+          box:1 sh -c 'echo $N: $(cat /data/hooks) >/out/nodes; sleep 999'
         docker service update --force --constraint-rm node.hostname==host4 --constraint-add node.hostname==host5 db
         docker service rm db";
     sh(host, script).ok();
-    assert_eq!(sh(host, "xargs <nodes").ok(), "host4 host5");
+    assert_eq!(sh(host, "xargs <nodes").ok(), "host5: host4 host4");
 }
 
 fn hooks_follow_each_other_across_a_failover(cluster: &mut Cluster) {

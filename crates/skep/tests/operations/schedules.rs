@@ -34,7 +34,7 @@ fn services_run_by_the_clock() {
     }
     a_deployment_runs_nothing_and_a_failure_is_not_retried(host);
     runs_never_overlap(host);
-    a_local_volume_needs_a_constraint(host);
+    each_run_finds_the_local_volume_of_the_last(host);
     services_restart_and_cronjob_labels_apply_when_switched_on(host);
     a_tick_without_a_leader_is_made_up(&mut cluster);
 }
@@ -75,20 +75,14 @@ fn a_deployment_runs_nothing_and_a_failure_is_not_retried(host: &Host) {
     assert!(!sh(host, "skep swarm doctor").stdout.contains("report"));
 }
 
-fn a_local_volume_needs_a_constraint(host: &Host) {
-    sh(
-        host,
-        &format!("{JOB} --name dump -l skep.schedule=@yearly --mount src=dumps,dst=/d box:1 true"),
-    )
-    .ok();
-    let warning = "The scheduled job dump has a local volume";
-    assert_has(&sh(host, "skep swarm doctor").stdout, warning);
-    sh(
-        host,
-        "docker service update --constraint-add node.hostname==host4 dump",
-    )
-    .ok();
-    assert!(!sh(host, "skep swarm doctor").stdout.contains(warning));
+fn each_run_finds_the_local_volume_of_the_last(host: &Host) {
+    let script = format!(
+        "{JOB} --name dump -l skep.schedule=@yearly --mount src=dumps,dst=/d box:1 sh -c 'echo run >>/d/log; cat /d/log >/out/dump'
+        skep service update --force dump
+        skep service update --force --constraint-add node.hostname!=$(docker service ps --format '{{{{.Node}}}}' dump) dump"
+    );
+    sh(host, &script).ok();
+    assert_eq!(sh(host, "xargs <dump").ok(), "run run");
 }
 
 fn runs_never_overlap(host: &Host) {

@@ -1,5 +1,6 @@
 //! The problems of the swarm, derived from a manager's store and the status of the features.
 
+use std::collections::BTreeSet;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use skep_lease::{ReplicaSet, VolumeRecord as _};
@@ -11,11 +12,15 @@ use skep_store::records::Record as _;
 use skep_store::{StoreObject as _, View};
 
 use crate::address_problems;
+use crate::data_location::data_move::DataMove;
 use crate::engines::Engines;
 use crate::orchestrator::Hold;
 use crate::orchestrator::rebalance::RebalanceRequest;
 use crate::plugin_records::{Grant, Lease};
 use crate::service::LeaderServices;
+
+/// A longer stop is an outage.
+const MOVE_GRACE_MS: i64 = 30_000;
 
 impl LeaderServices {
     /// The worst first. `nodes` say which managers are reachable, and `loads` how full the disks are. `of_leader` is
@@ -32,7 +37,18 @@ impl LeaderServices {
         // The feature that has put a service on hold reports its problems.
         let services = view.services().filter(|it| !Hold::is_on(view, &it.id));
         let services: Vec<_> = services.map(|it| ServiceFacts::of(it)).collect();
-        let tasks: Vec<_> = view.tasks().map(|task| TaskRow::of(task)).collect();
+        let mut tasks: Vec<_> = view.tasks().map(|task| TaskRow::of(task)).collect();
+        // During the stop of a move, a new task's error is only the progress.
+        let stopping = DataMove::all(view).flatten().filter(DataMove::blocks_tasks);
+        let moving: BTreeSet<_> = stopping.flat_map(|it| it.slots).map(|it| it.0).collect();
+        for task in tasks
+            .iter_mut()
+            .filter(|it| it.node.is_empty() && moving.contains(&it.service))
+        {
+            if now() - task.created < MOVE_GRACE_MS {
+                task.err.clear();
+            }
+        }
         let mut found = problems(&nodes, &services, &tasks, now());
         found.extend(self.iter().flat_map(|service| service.problems(view)));
         found.extend(address_problems::of(view, SystemTime::now()));

@@ -104,6 +104,10 @@ fn of_move(view: &View, moving: &DataMove) -> Option<Problem> {
         false => "undoing the drain or the constraint cancels the move".to_owned(),
     };
     let advice = match moving.has_failed() {
+        true if moving.to.is_empty() => format!(
+            "remove that cause, or stop the service, copy the data yourself and run \
+             `skep service move --no-copy {name} NODE`; {cancel}"
+        ),
         true => format!(
             "`skep service move {name} NODE` tries again, and with `--no-copy` uses whatever data NODE has; {cancel}"
         ),
@@ -136,8 +140,8 @@ fn split(source: &str, users: &[(DataSlot, Claim)]) -> Option<Problem> {
         text: format!("The tasks of {} do not share {}", list(names.into_iter()), describe(source)),
         why: format!("{} each have their own", list(hosts.into_values())),
         advice: format!(
-            "to share it, bring them to one node with `skep service move --no-copy SERVICE NODE`. The label \
-             {DATA_LABEL}={source} keeps new tasks there"
+            "to share it, bring them to one node with `skep service move --no-copy SERVICE NODE`, which leaves all \
+             volumes of that service behind. The label {DATA_LABEL}={source} keeps new tasks there"
         ),
         ..problem(false, format!("split of {source}"), slots())
     })

@@ -37,6 +37,8 @@ pub struct Claim {
 #[serde(default)]
 pub struct Tentative {
     pub task: String,
+    /// Set because the task may be deleted before the next one is placed.
+    pub has_failed: bool,
     /// The claim that holds in that case.
     pub previous: Option<Box<Claim>>,
     /// This node, and those on which earlier tasks could not start. Their volumes have only the image's files.
@@ -67,8 +69,10 @@ impl Claim {
     /// This claim, or the previous one if no task has run on the node.
     #[must_use]
     pub fn effective(self, view: &View) -> Option<Self> {
-        let first = self.tentative.as_ref().and_then(|it| view.task(&it.task));
-        match first.is_some_and(|it| has_never_run(it)) {
+        let has_failed = |it: &Tentative| {
+            it.has_failed || view.task(&it.task).is_some_and(|it| has_never_run(it))
+        };
+        match self.tentative.as_ref().is_some_and(has_failed) {
             true => self.tentative?.previous.map(|it| *it),
             false => Some(self),
         }

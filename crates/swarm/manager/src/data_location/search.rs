@@ -219,13 +219,27 @@ fn note(tx: &mut Tx, slot: &DataSlot, data: &DataUse, task: &Task) -> Result<(),
     tried.insert(node.to_owned());
     claim.tentative = Some(Tentative {
         task: task.id.clone(),
+        has_failed: false,
         previous: previous.map(Box::new),
         tried,
     });
     claim.put(tx)
 }
 
-/// The same for a task that has its node from an older leader, or from before its data counted as local.
+/// Records that a task could not start, if it was the slot's first on its node.
+pub fn note_rejection(tx: &mut Tx, slot: &DataSlot, task: &str) -> Result<(), TxError> {
+    for data in &slot.uses {
+        if let Some(mut claim) = Claim::stored(tx, &data.source, slot.service.name(), slot.number)?
+            && let Some(tentative) = claim.tentative.as_mut().filter(|it| it.task == task)
+        {
+            tentative.has_failed = true;
+            claim.put(tx)?;
+        }
+    }
+    Ok(())
+}
+
+/// Like [`note_assignment`], for a task that has its node from an older leader, or from before its data counted as local.
 pub fn learn(tx: &mut Tx, slot: &DataSlot, task: &Task) -> Result<(), TxError> {
     let node = task.node_id.as_str();
     for data in &slot.uses {

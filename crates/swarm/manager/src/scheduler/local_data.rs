@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use skep_lease::replica_set::mounts;
+use skep_objects::problems::VOLUME_IN_USE;
 use skep_objects::swarmkit::node_spec::Availability;
 use skep_objects::swarmkit::{Node, Task, TaskState};
 use skep_objects::timestamp::unix_nanos;
@@ -194,7 +195,7 @@ impl Scheduler {
         pass: &mut Pass<'_>,
     ) -> Result<bool, TxError> {
         if task.wanted_state() > TaskState::Ready && has_predecessor(pass.tx, task, node) {
-            return self.wait(task, node, "waiting for the previous task to stop", pass);
+            return self.wait(task, node, &format!("its data {VOLUME_IN_USE}"), pass);
         }
         self.assign(task, at, needs, ASSIGNED, pass).map(|()| true)
     }

@@ -179,6 +179,15 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
             return Err(CliError::new("the move continues in the background").with_code(130));
         }
     }
+    for data in data_of(context, &wanted.service_id).await? {
+        if !data.left_on.is_empty() {
+            let (source, hosts) = (data.source, data.left_on.join(", "));
+            eprintln!(
+                "WARNING: {name}.{} runs without {source} on {hosts}: see `skep swarm doctor`",
+                data.slot
+            );
+        }
+    }
     println!("{shown} is on {host}");
     Ok(())
 }

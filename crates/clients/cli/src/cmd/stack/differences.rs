@@ -8,13 +8,14 @@ use crate::cmd::objects::text;
 use crate::compose::IMAGE_LABEL;
 
 /// The values that managers add to fields that a file does not set.
-const DEFAULT_VALUES: [(&str, &str); 8] = [
+const DEFAULT_VALUES: [(&str, &str); 9] = [
     ("Isolation", "default"),
     ("Runtime", "container"),
     ("Mode", "vip"),
     ("Name", ""),
     ("FailureAction", "pause"),
     ("Order", "stop-first"),
+    ("Propagation", "rprivate"),
     ("Protocol", "tcp"),
     ("PublishMode", "ingress"),
 ];

@@ -83,8 +83,8 @@ impl Group {
             if claim.node == self.from {
                 users.extend(user);
                 self.claims.push(claim);
-            } else if view.service_by_name(&claim.service).is_some()
-                && (user.is_some() || claim.slot == 1)
+            } else if user.is_some()
+                || claim.slot == 1 && NodeVolume::is_on(view, source, &claim.node)
             {
                 let why = format!("{} has its own {} there", claim.service, describe(source));
                 self.occupied.insert(claim.node, why);

@@ -19,7 +19,7 @@ use super::{service, slot};
 use crate::clock::{Moment, MonotonicTime};
 use crate::data_location::claim::{Claim, has_never_run};
 use crate::data_location::data_move::DataMove;
-use crate::data_location::search::learn;
+use crate::data_location::search::{learn, note_rejection};
 use crate::data_location::slot::DataSlot;
 use crate::node_change::affects_tasks;
 use crate::pass::{Pass, Stage};
@@ -36,6 +36,8 @@ pub struct DataMover {
     by_node: BTreeMap<String, Slots>,
     /// Those that no node accepts, to check when any node changes.
     without_node: Slots,
+    /// The slots of tasks that could not start, by task.
+    rejected: BTreeMap<String, DataSlot>,
     /// The nodes that have moves, with the time at which to advance these.
     sources: BTreeMap<String, Option<MonotonicTime>>,
 }
@@ -149,6 +151,10 @@ impl Stage for DataMover {
                 self.mark(DataSlot::of_task(view, task))
             }
             (_, Some(Object::Task(task))) => {
+                if task.has_stopped() && has_never_run(task) {
+                    self.rejected
+                        .extend(DataSlot::of_task(view, task).map(|it| (task.id.clone(), it)));
+                }
                 if let Some(due) = self.sources.get_mut(task.node_id.as_str()) {
                     *due = Some(Duration::ZERO);
                 }
@@ -170,6 +176,12 @@ impl Stage for DataMover {
             Err(TxError::Unreadable(_)) => Ok(()),
             other => other,
         };
+        while !self.rejected.is_empty()
+            && !pass.is_full()
+            && let Some((task, data)) = self.rejected.pop_first()
+        {
+            skip_unreadable(note_rejection(pass.tx, &data, &task))?;
+        }
         while !self.marked.is_empty()
             && !pass.is_full()
             && let Some(key) = self.marked.pop_first()

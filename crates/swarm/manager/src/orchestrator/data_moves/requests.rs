@@ -158,6 +158,12 @@ fn preview_slot(view: &View, slot: &DataSlot) -> Read<Vec<String>> {
                 "" => moving.status(view),
                 to => format!("moves {} from {} to {to}", moving.subject(), claim.hostname),
             });
+            let others = group
+                .slots
+                .values()
+                .filter(|it| it.service.id != slot.service.id && !moving.to.is_empty());
+            lines.extend(others.map(|it| format!("restarts {}, which moves with it", it.name())));
+            break;
         } else if is_news {
             lines.push(format!(
                 "uses {} on {}",

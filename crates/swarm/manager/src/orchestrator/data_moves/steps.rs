@@ -15,6 +15,7 @@ use tracing::{info, warn};
 use super::group::Group;
 use crate::data_location::claim::Claim;
 use crate::data_location::data_move::DataMove;
+use crate::data_location::inventory::NodeVolume;
 use crate::data_location::names::hostname;
 use crate::data_location::search::tasks_with;
 use crate::orchestrator::restart;
@@ -161,9 +162,15 @@ fn commit(tx: &mut Tx, moving: &DataMove, group: &Group) -> Result<(), TxError> 
         .into_iter()
         .filter(|it| moving.sources.contains(&it.source))
     {
+        let former = (claim.node.clone(), claim.hostname.clone());
         let mut claim = claim.at(tx, &moving.to, tx.now().seconds);
         if moving.skips_copy {
             claim.accept();
+            // The operator may have thought of only one of the volumes.
+            let is_on = |node| NodeVolume::is_on(tx, &claim.source, node);
+            if is_on(&moving.from) && !is_on(&moving.to) {
+                claim.left_on.extend([former]);
+            }
         }
         claim.put(tx)?;
     }

@@ -136,11 +136,25 @@ fn services_that_share_a_volume_move_to_a_node_that_suits_all() {
 fn the_volume_of_another_service_is_never_replaced() {
     let mut sim = database(|_| ());
     create(&mut sim, "other", "data", |it| constrain(it, "node.id==n2"));
-    sim.update_service("other", |it| scale(it, 0));
+    report_volume(&sim, "n2", 1);
+    sim.write(|tx| tx.remove_service("other"));
     sim.advance(MINUTE);
     assert!(
         request(&sim, "n2", false)
             .unwrap_err()
             .contains("other has its own volume data")
     );
+}
+
+#[test]
+fn a_move_without_a_copy_reports_the_volumes_that_the_target_lacks() {
+    let mut sim = database(|_| ());
+    for left_on in ["n1", ""] {
+        request(&sim, "n2", true).unwrap();
+        sim.settle();
+        assert_eq!(
+            (&*nodes(&sim, "db"), &*located(&sim)[0].left_on.concat()),
+            ("n2", left_on)
+        );
+    }
 }
