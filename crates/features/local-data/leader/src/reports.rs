@@ -149,6 +149,11 @@ fn note_late_find(
         return Ok(());
     }
     for mut claim in claims.into_iter().filter(|it| it.began_empty) {
+        // Then it may be the slot's own data, which the scheduler decides: the host has joined again, or the data has
+        // moved since the swarm's backup.
+        if tx.node(&claim.node).is_none() || hostname(tx, node) == claim.hostname {
+            continue;
+        }
         claim
             .left_on
             .insert(node.to_owned(), hostname(tx, node).to_owned());

@@ -2,6 +2,7 @@
 
 use skep_local_data::{Content, Phase, Progress, Report};
 use skep_manager::local_data::{Claim, DataMove, Inventory, NodeVolume};
+use skep_objects::swarmkit::Node;
 use skep_store::Store;
 use skep_store::records::{NamedRecord as _, Record as _};
 
@@ -23,15 +24,22 @@ async fn store_with_claim(began_empty: bool) -> Store {
     let claim = Claim {
         source: "data".into(),
         node: "a".into(),
+        hostname: "first".into(),
         began_empty,
         ..Claim::default()
     };
-    store.update(|tx| claim.put(tx)).await.unwrap();
+    let node = Node {
+        id: "a".into(),
+        ..Node::default()
+    };
+    store
+        .update(|tx| tx.create_node(node).and(claim.put(tx)))
+        .await
+        .unwrap();
     list(&store, "a", &["data", "Data"]).await;
     store
 }
 
-/// None without a claim.
 fn left_on(store: &Store) -> Option<String> {
     let claim = Claim::on(&store.view(), "data").unwrap().pop()?;
     Some(claim.left_on.into_keys().collect())
@@ -53,6 +61,15 @@ async fn a_volume_that_is_reported_after_an_empty_start_is_noted_until_its_remov
 }
 
 #[tokio::test]
+async fn a_volume_that_may_be_the_slots_own_is_not_noted_as_left_behind() {
+    let store = store_with_claim(true).await;
+    list(&store, "first", &["data"]).await;
+    store.update(|tx| tx.remove_node("a")).await.unwrap();
+    list(&store, "b", &["data"]).await;
+    assert_eq!(left_on(&store).unwrap(), "");
+}
+
+#[tokio::test]
 async fn a_claim_ends_only_when_its_own_node_lacks_the_volume() {
     let store = store_with_claim(false).await;
     list(&store, "b", &[]).await;
@@ -65,6 +82,7 @@ async fn a_claim_ends_only_when_its_own_node_lacks_the_volume() {
 #[tokio::test]
 async fn a_claim_outlives_the_inventory_of_a_removed_node() {
     let store = store_with_claim(false).await;
+    store.update(|tx| tx.remove_node("a")).await.unwrap();
     store.update(cleanup::run).await.unwrap();
     let view = store.view();
     assert_eq!(
