@@ -39,9 +39,12 @@ fn alerts(problem: &Problem) -> impl Iterator<Item = Alert> {
 }
 
 impl Firing {
-    /// What the previous leader has probably sent: the alerts about services. Its own failure is new.
+    /// What the previous leader has probably sent: the alerts about services. Its own failure is new, and so may be
+    /// a start without the data that was on its node.
     pub fn of_previous_leader(problems: &[Problem]) -> Self {
-        let all = bad(problems).flat_map(alerts);
+        let all = bad(problems)
+            .filter(|it| it.check != "volumes")
+            .flat_map(alerts);
         Self(all.filter(|it| it.subject.kind == "services").collect())
     }
 
@@ -174,11 +177,15 @@ mod tests {
     }
 
     #[test]
-    fn a_new_leader_reports_the_previous_one_and_repeats_nothing() {
+    fn a_new_leader_reports_the_previous_one_and_data_but_no_failing_service() {
         let web = problem(Level::Bad, "services", &["web"]);
         let manager = problem(Level::Bad, "nodes", &["m1"]);
-        let all = [web, manager.clone()];
+        let data = Problem {
+            check: "volumes".to_owned(),
+            ..web.clone()
+        };
+        let all = [web, manager.clone(), data.clone()];
         let (changes, _) = Firing::of_previous_leader(&all).compare(&all);
-        assert_eq!(changes.begun, [manager]);
+        assert_eq!(changes.begun, [manager, data]);
     }
 }
