@@ -78,4 +78,13 @@ fn a_running_stack_keeps_its_values_whichever_command_deploys_it() {
     for setting in ["mount /t of", "privileged of", "variable PW of"] {
         assert!(error.contains(setting), "{error}");
     }
+
+    site.write(
+        "s.yml",
+        &plain.replace("env_file: a.env", "environment: [SKEP_T_PW]"),
+    );
+    for (dotenv, warns) in [("OTHER=1", false), ("SKEP_T_PW=1", true)] {
+        site.write(".env", dotenv);
+        assert_eq!(by_link("s.yml").stderr.contains(".env has values"), warns);
+    }
 }

@@ -12,6 +12,7 @@ use crate::cmd::objects::text;
 use crate::compose::{Dialect, Project, Stack, StackFile, convert};
 use crate::error::CliError;
 
+const DOTENV_WARNING: &str = "WARNING: .env has values for this stack, and Docker's format ignores it. --dialect compose reads it.";
 const COMPOSE: &str = "compose";
 const DOCKER: Dialect = Dialect::Docker { exact: true };
 
@@ -65,12 +66,17 @@ pub(super) fn load(
         let stack = convert(&loaded, name);
         return Ok((loaded, stack));
     }
-    match project.load_and(|it| convert(it, name))? {
+    let (mut loaded, stack) = match project.load_and(|it| convert(it, name))? {
         (loaded, Ok(stack)) if !running.is_empty() => {
-            infer(project, name, (loaded, stack), running).map(|it| (it.0, Ok(it.1)))
+            infer(project, name, (loaded, stack), running).map(|it| (it.0, Ok(it.1)))?
         }
-        new => Ok(new),
+        new => new,
+    };
+    // A removed stack shows no dialect, and its volumes or passwords may have come from that file.
+    if loaded.dialect != Dialect::Compose && project.needs_dotenv(name) {
+        loaded.warnings.push(DOTENV_WARNING.to_owned());
     }
+    Ok((loaded, stack))
 }
 
 fn infer(

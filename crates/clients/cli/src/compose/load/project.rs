@@ -84,6 +84,20 @@ impl<'a> Project<'a> {
         self.load_as(dialect, self.options)
     }
 
+    /// Whether there is a `.env` that the Compose Specification would take values from.
+    pub(crate) fn needs_dotenv(&self, stack: &str) -> bool {
+        let services = |ignores_dotenv| {
+            let options = LoadOptions {
+                ignores_dotenv,
+                ..self.options.clone()
+            };
+            let loaded = self.load_as(Dialect::Compose, &options).ok()?;
+            Some(crate::compose::convert(&loaded, stack).ok()?.services)
+        };
+        self.dir.join(".env").is_file()
+            && services(false).is_some_and(|with| Some(with) != services(true))
+    }
+
     /// The names that the files' own services have in this stack, in any dialect.
     pub(crate) fn service_names(&self, stack: &str) -> Vec<String> {
         let sections = self
