@@ -47,6 +47,7 @@ impl Serving {
         let is_service = |key: &String| key.starts_with("service ");
         let has_tasks = self.ports.keys().any(is_service);
         let (begun, mut back) = (Instant::now(), None);
+        let mut last_missing = BTreeMap::new();
         loop {
             let (now, services) = (running(engine)?, services(engine));
             let is_due = |key: &String| {
@@ -59,14 +60,19 @@ impl Serving {
                 now.get(*key)
                     .map_or_else(|| is_due(key), |it| !it.is_superset(ports))
             });
-            let late: Vec<String> = late.map(|(key, _)| key.clone()).collect();
+            let mut late: BTreeSet<String> = late.map(|(key, _)| key.clone()).collect();
+            last_missing.retain(|_, at: &mut Instant| at.elapsed() < MIN_TASK_UPTIME);
+            let missing = late.iter().filter(|it| !now.contains_key(*it));
+            last_missing.extend(missing.map(|it| (it.clone(), Instant::now())));
             back = late.is_empty().then(|| back.unwrap_or_else(Instant::now));
             let is_over = match back {
                 Some(at) => !has_tasks || at.elapsed() >= MIN_TASK_UPTIME,
                 None => begun.elapsed() > RETURN_TIMEOUT,
             };
             if is_over {
-                let describe = |key: &String| match now.contains_key(key) {
+                // The timeout may fall into the moment in which a failing task runs.
+                late.extend(last_missing.keys().filter(|_| back.is_none()).cloned());
+                let describe = |key: &String| match !last_missing.contains_key(key) {
                     true => Some(Finding::warning(
                         format!("The {key} does not listen on its published ports yet."),
                         "See its logs",
@@ -81,7 +87,7 @@ impl Serving {
                 return Ok(Return {
                     at: back.unwrap_or_else(Instant::now),
                     findings: late.iter().filter_map(describe).collect(),
-                    late,
+                    late: late.into_iter().collect(),
                 });
             }
             std::thread::sleep(POLL_INTERVAL);
