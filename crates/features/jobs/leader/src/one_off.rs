@@ -34,6 +34,16 @@ pub enum Purpose {
     Hook,
 }
 
+/// Whether the job runs on the node with its service's local data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Data {
+    Followed,
+    /// The client has chosen a node, or new constraints send the service away from data that does not move.
+    Ignored,
+    /// No node is recorded for the service.
+    Unknown,
+}
+
 /// The spec of the job, which still has the service's command, and the names of the volumes that it cannot have.
 /// It has no ports, aliases or routes, so it gets none of the service's traffic.
 #[must_use]
@@ -75,17 +85,20 @@ pub fn spec(
                 .map(|it| it.source),
         );
     }
-    let follows_data = node.is_none() && follow_data(view, service_id, &mut task);
-    let node =
-        node.or_else(|| node_with_volumes(view, service_id, &task).filter(|_| !follows_data));
-    let is_pinned = node.is_some();
+    let data = match node {
+        Some(_) => Data::Ignored,
+        None => follow_data(view, service_id, &mut task),
+    };
+    let node = node
+        .or_else(|| node_with_volumes(view, service_id, &task).filter(|_| data != Data::Followed));
+    let ignores_data = node.is_some() || data == Data::Ignored;
     let constraints = &mut task.placement.get_or_insert_default().constraints;
     constraints.extend(node.map(|id| format!("node.id=={id}")));
 
     let mut labels: Labels = labels_of(Some(of)).clone();
     labels.retain(|key, _| is_container_option(key));
     labels.insert(ONE_OFF_LABEL.to_owned(), service_id.to_owned());
-    if is_pinned {
+    if ignores_data {
         labels.insert(LOST_AFTER_LABEL.to_owned(), "0s".to_owned());
     }
     if let Purpose::Run([rows, columns]) = purpose {
@@ -152,29 +165,39 @@ fn is_exclusive(view: &View, mount: &Mount) -> bool {
         || driver_of(mount).is_some_and(asks_for_replication)
 }
 
-/// Gives the task the volumes of one of the service's slots. Returns whether the scheduler knows their node.
-fn follow_data(view: &View, service_id: &str, task: &mut TaskSpec) -> bool {
+/// Gives the task the volumes of one of the service's slots.
+fn follow_data(view: &View, service_id: &str, task: &mut TaskSpec) -> Data {
     let Some(slot) = DataSlot::for_one_off(view, service_id, Some(task)) else {
-        return false;
+        return Data::Unknown;
     };
+    let first = slot.claims(view).into_iter().flatten().next();
+    let node = first.as_ref().and_then(|(_, claim)| view.node(&claim.node));
+    let is_excluded = node.is_some_and(|it| !meets_constraints(it, task));
+    let data = match first {
+        None => Data::Unknown,
+        Some((data, _)) if is_excluded && !data.is_required => Data::Ignored,
+        Some(_) => Data::Followed,
+    };
+    // New constraints move the data only after the hook.
+    if is_excluded && data == Data::Followed {
+        task.placement.get_or_insert_default().constraints.clear();
+    }
     for mount in task
         .container_spec_mut()
         .into_iter()
         .flat_map(|it| &mut it.mounts)
     {
         mount.source = slot.expand(&mount.source);
+        // The service's tasks would take an empty directory for their data.
+        if let Some(bind) = mount
+            .bind_options
+            .as_mut()
+            .filter(|_| data == Data::Ignored)
+        {
+            bind.createmountpoint &= slot.use_of(&mount.source).is_none();
+        }
     }
-    let Some((_, claim)) = slot.claims(view).into_iter().flatten().next() else {
-        return false;
-    };
-    // New constraints move the data only after the hook.
-    if view
-        .node(&claim.node)
-        .is_some_and(|it| !meets_constraints(it, task))
-    {
-        task.placement.get_or_insert_default().constraints.clear();
-    }
-    true
+    data
 }
 
 /// For a global service or a cache: on a node without a task, a volume of the same name would be empty.
