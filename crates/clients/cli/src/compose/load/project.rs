@@ -94,7 +94,7 @@ impl<'a> Project<'a> {
             let loaded = self.load_as(Dialect::Compose, &options).ok()?;
             Some(crate::compose::convert(&loaded, stack).ok()?.services)
         };
-        self.dir.join(".env").is_file()
+        crate::caller::has_file(self.dir.join(".env"))
             && services(false).is_some_and(|with| Some(with) != services(true))
     }
 
