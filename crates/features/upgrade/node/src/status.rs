@@ -1,11 +1,10 @@
 //! What a node reports about its program and its last upgrade.
 
-use std::io;
+use std::io::{self, Read as _};
 use std::path::Path;
 
+use ring::digest::{Context, SHA256};
 use serde::{Deserialize, Serialize};
-use sha2::{Digest as _, Sha256};
-use tokio::io::AsyncReadExt as _;
 
 /// The answer of `GET /system/upgrade`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -62,12 +61,16 @@ impl Outcome {
 
 /// As `sha256sum` prints it.
 pub async fn digest_of(path: &Path) -> io::Result<String> {
-    let mut file = tokio::fs::File::open(path).await?;
-    let (mut hash, mut buffer) = (Sha256::new(), vec![0; 256 << 10]);
-    loop {
-        match file.read(&mut buffer).await? {
-            0 => return Ok(hex::encode(hash.finalize())),
-            count => hash.update(&buffer[..count]),
+    let mut file = tokio::fs::File::open(path).await?.into_std().await;
+    // One job, because on a busy host each change of thread waits for a time slice.
+    tokio::task::spawn_blocking(move || {
+        let (mut hash, mut buffer) = (Context::new(&SHA256), vec![0; 256 << 10]);
+        loop {
+            match file.read(&mut buffer)? {
+                0 => return Ok(hex::encode(hash.finish())),
+                count => hash.update(&buffer[..count]),
+            }
         }
-    }
+    })
+    .await?
 }
