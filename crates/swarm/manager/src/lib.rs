@@ -90,7 +90,7 @@ pub mod local_data {
     pub use crate::data_location::inventory::{Inventory, NodeVolume, PathSearch};
     pub use crate::data_location::names::{describe, hostname, is_path};
     pub use crate::data_location::search::tasks_with;
-    pub use crate::data_location::slot::{DataSlot, DataUse};
+    pub use crate::data_location::slot::{DataSlot, DataUse, single_writer_source};
     pub use crate::orchestrator::data_moves::requests::{begin, locate, preview};
 }
 

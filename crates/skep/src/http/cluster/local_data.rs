@@ -1,6 +1,7 @@
 //! `POST /services/{id}/move` and `GET /services/{id}/data`, which only skep has. The leader answers both.
 
 use skep_objects::local_data::{MoveRequest, SlotData};
+use skep_objects::swarmkit::{Service, ServiceSpec, update_config::UpdateOrder};
 use skep_rpc::skep_v1::data_moves_client::DataMovesClient;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
@@ -45,4 +46,20 @@ fn explain(status: Status) -> ApiError {
         Code::Aborted => ApiError::unavailable(status.message()),
         _ => status.into(),
     }
+}
+
+/// Says that `start-first` does not apply to this service.
+pub fn order_warning(call: &Call, spec: &ServiceSpec) -> Option<String> {
+    let mut configs = spec.update.iter().chain(&spec.rollback);
+    configs.find(|it| it.order() == UpdateOrder::StartFirst)?;
+    let service = Service {
+        spec: Some(spec.clone()),
+        ..Service::default()
+    };
+    let view = call.api.swarm.view().ok()?;
+    let source = skep_manager::local_data::single_writer_source(&view, &service)?;
+    Some(format!(
+        "the old task stops first despite start-first, because two tasks that write to {source} could corrupt it. \
+         To update without a pause, mount it read-only or run 2 replicas"
+    ))
 }

@@ -177,6 +177,7 @@ async fn create(mut call: Call) -> Result<Response> {
     }
     let mut warnings = pin::pin(&call, &mut spec, None).await;
     warnings.extend(without_effect(&spec));
+    warnings.extend(super::local_data::order_warning(&call, &spec));
     warnings.extend(label_warnings);
     warnings.extend(job_warnings);
     warnings.extend(super::proxy::domains_in_use(&call, &spec));
@@ -231,6 +232,7 @@ async fn update(mut call: Call, id: &str) -> Result<Response> {
         warnings.extend(super::unresolved::keep_current_image(&call, &mut spec, &current).await);
     }
     warnings.extend(without_effect(&spec));
+    warnings.extend(super::local_data::order_warning(&call, &spec));
     warnings.extend(label_warnings);
     warnings.extend(job_warnings);
     warnings.extend(super::proxy::domains_in_use(&call, &spec));

@@ -206,6 +206,21 @@ impl DataSlot {
     }
 }
 
+/// A local volume or directory that only one task of the service writes. Such a task stops before its replacement starts,
+/// whatever the update order, because two processes on the same files corrupt a database.
+#[must_use]
+pub fn single_writer_source(view: &View, service: &Service) -> Option<String> {
+    let is_single = replicas(service)? <= 1;
+    let all = mounts(service.spec.as_ref()?.task.as_deref()).iter();
+    let written = all.filter(|it| !it.readonly).filter_map(source_of);
+    let mut own = written.filter(|it| is_single || it.contains(".Task.Slot"));
+    own.find_map(|template| {
+        let slot = DataSlot::of_service(view, &Arc::new(service.clone()), 1)?;
+        slot.use_of(&slot.expand(template))
+            .map(|_| template.to_owned())
+    })
+}
+
 /// The slots of jobs count from 0.
 #[must_use]
 pub fn number_of(task: &Task) -> u64 {
