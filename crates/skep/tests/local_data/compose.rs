@@ -97,6 +97,13 @@ fn a_project_directory_holds_its_task_and_exists_on_one_node() {
         .refused();
     assert!(refusal.contains("project/existing"), "{refusal}");
     docker(manager, "node update --availability drain host4");
+    let failure = manager
+        .skep(&["node", "update", "--availability=drain", "host4"])
+        .refused();
+    assert!(
+        failure.contains("project/existing") && failure.contains("has not moved"),
+        "{failure}"
+    );
     await_problem(manager, &[SERVICE, "project/existing", "host4"]);
     assert_rows_on(&cluster, &writers, HOST4);
     assert_eq!(containers(host, SERVICE), before);

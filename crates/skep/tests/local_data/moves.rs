@@ -82,6 +82,26 @@ fn volumes_follow_a_request_a_drain_and_a_constraint() {
 }
 
 #[test]
+fn a_node_can_be_turned_off_when_its_drain_returns() {
+    let (mut cluster, writers) = start(Cluster::standard());
+    create_on_host4(&cluster, &writers, "db", "");
+    let order = [
+        "service",
+        "update",
+        "-d",
+        "--update-order=start-first",
+        "db",
+    ];
+    let warning = cluster.hosts[0].docker(&order).stderr;
+    assert!(warning.contains("the old task stops first"), "{warning}");
+    let target = writers.await_restart(|| {
+        skep(&cluster.hosts[0], "node update --availability drain host4");
+        cluster.hosts[HOST4].lose_power();
+    });
+    assert_rows_on(&cluster, &writers, target);
+}
+
+#[test]
 fn a_failing_copy_keeps_the_task_running_and_is_reported() {
     let (cluster, writers) = start(Cluster::standard().started_by(|host, flags| {
         host.mount_own_disk()?;

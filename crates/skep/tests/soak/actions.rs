@@ -154,6 +154,12 @@ fn drain(site: &mut Site, client: Client, index: usize) {
     } else {
         ""
     };
+    // skep's own command would report the directory as a failure.
+    let client = if has_directory {
+        Client::Docker(0)
+    } else {
+        client
+    };
     update_node(site, client, index, "--availability drain");
     eventually("the drained node has no container that can move", || {
         let names = site

@@ -8,7 +8,7 @@ use skep_client::{escape, url};
 
 use self::list::ls;
 use super::objects::{TemplateRules, each, inspect, text};
-use super::service::{given_filters, print_tasks, warn_of_remaining_data};
+use super::service::{await_drained_data, given_filters, print_tasks};
 use crate::cmd::versioned::Update;
 use crate::context::Context;
 use crate::error::{CliError, join};
@@ -42,7 +42,7 @@ pub(super) const COMMANDS: &[Command] = &[
         about: "Change a node's role, availability or labels",
         arity: Arity::Exactly(1),
         stops_at_argument: false,
-        flags: "--availability string\n--label-add list\n--label-rm list\n--role string",
+        flags: "--availability string\n-d, --detach\n--label-add list\n--label-rm list\n--role string",
         run: |context, matches| Box::pin(changing_roles(context, update(context, matches))),
     },
     Command {
@@ -164,8 +164,9 @@ async fn update(context: &Context, matches: &Matches) -> Result<(), CliError> {
     })
     .await?;
     println!("{}", matches.arg(0));
-    if crate::program::is_skep() && matches.text("availability").eq_ignore_ascii_case("drain") {
-        warn_of_remaining_data(context, matches.arg(0)).await;
+    let drains = matches.text("availability").eq_ignore_ascii_case("drain");
+    if drains && crate::program::is_skep() && !matches.flag("detach") {
+        await_drained_data(context, matches.arg(0)).await?;
     }
     Ok(())
 }

@@ -2,6 +2,7 @@
 
 mod create;
 mod domains;
+mod drain;
 mod extras;
 mod flags;
 mod history;
@@ -22,9 +23,9 @@ mod update_spec;
 mod values;
 
 pub(super) use self::create::{is_applied, not_updated, stored_auth, unpinned, warnings};
+pub(super) use self::drain::await_drained_data;
 pub(super) use self::extras::set_strategy;
 pub(super) use self::list::print_services;
-pub(super) use self::move_data::warn_of_remaining_data;
 pub(super) use self::progress::{Rollback, wait};
 pub(super) use self::tasks::{given_filters, print_tasks};
 pub(super) use self::values::tagged;

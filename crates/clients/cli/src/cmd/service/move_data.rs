@@ -1,4 +1,4 @@
-//! `service move`, and the notice about data that a drained node still has.
+//! `service move`.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -15,13 +15,12 @@ use crate::error::CliError;
 use crate::grammar::Matches;
 
 /// The API has no events for moves and tasks.
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a request is repeated while the managers are unavailable.
 const MANAGER_TIMEOUT: Duration = Duration::from_secs(120);
-const PROGRESS_TIMEOUT: Duration = Duration::from_secs(30 * 60);
+pub(super) const PROGRESS_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 /// A program that cannot use its data usually exits within this time.
 const MONITOR_PERIOD: Duration = Duration::from_secs(5);
-const NOTICE_TIMEOUT: Duration = Duration::from_secs(10);
 
 struct Move {
     service_id: String,
@@ -192,55 +191,22 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
     Ok(())
 }
 
-/// A drain returns at once, and its user may be about to turn the node off.
-pub(in crate::cmd) async fn warn_of_remaining_data(context: &Context, node: &str) {
-    let why = match timeout(NOTICE_TIMEOUT, print_remaining_data(context, node)).await {
-        Ok(Ok(())) => return,
-        Ok(Err(error)) => error.message,
-        Err(_) => "timeout".to_owned(),
-    };
-    eprintln!("WARNING: cannot check whether {node} still has data of services: {why}");
-}
-
-async fn print_remaining_data(context: &Context, host: &str) -> Result<(), CliError> {
-    let node = request(context, &format!("/nodes/{}", escape(host)), None).await?;
-    let services = request(context, "/services", None).await?;
-    for service in services.as_array().into_iter().flatten() {
-        if service["Spec"]["TaskTemplate"]["ContainerSpec"]["Mounts"].is_null() {
-            continue;
-        }
-        let data = match data_of(context, text(service, "/ID")).await {
-            // dockerd and earlier releases move nothing.
-            Err(error) if matches!(error.status, Some(404 | 501)) => continue,
-            data => data?,
-        };
-        let name = text(service, "/Spec/Name");
-        for it in data.iter().filter(|it| node["ID"] == it.node_id) {
-            let status = match it.move_status.as_str() {
-                "" => String::new(),
-                status => format!(" ({status})"),
-            };
-            eprintln!(
-                "{} of {name}.{} is still on {host}{status}. Check 'skep service ps {name}' before you turn the node off.",
-                it.source, it.slot
-            );
-        }
-    }
-    Ok(())
-}
-
 fn has_failed(task: &Value) -> bool {
     matches!(text(task, "/Status/State"), "failed" | "rejected")
 }
 
-async fn data_of(context: &Context, id: &str) -> Result<Vec<SlotData>, CliError> {
+pub(super) async fn data_of(context: &Context, id: &str) -> Result<Vec<SlotData>, CliError> {
     let data = request(context, &format!("/services/{id}/data"), None).await?;
     serde_json::from_value(data)
         .map_err(|error| CliError::new(format!("read the data of service {id}: {error}")))
 }
 
 /// A GET, or a POST of `body`, that is repeated during an election or a restart of the daemon.
-async fn request(context: &Context, path: &str, body: Option<&Value>) -> Result<Value, CliError> {
+pub(super) async fn request(
+    context: &Context,
+    path: &str,
+    body: Option<&Value>,
+) -> Result<Value, CliError> {
     let mut last = CliError::new("the manager did not respond");
     let attempts = async {
         loop {

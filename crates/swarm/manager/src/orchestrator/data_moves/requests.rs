@@ -8,13 +8,13 @@ use skep_objects::swarmkit::{Node, Service};
 use skep_store::records::NamedRecord as _;
 use skep_store::{StoreObject as _, Tx, TxError, View};
 
-use super::group::Group;
+use super::group::{Group, is_excluded};
 use crate::control_error::ControlError;
 use crate::data_location::data_move::DataMove;
 use crate::data_location::names::{Read, describe, hostname};
 use crate::data_location::search::{Found, find};
 use crate::data_location::slot::DataSlot;
-use crate::orchestrator::service::{meets_constraints, task_spec};
+use crate::orchestrator::service::{is_down, meets_constraints, task_spec};
 use crate::volumes::replicated::host;
 
 /// Stores a move in the place of any other of the same data. `request.node` is an id.
@@ -109,8 +109,15 @@ pub fn locate(view: &View, service: &Arc<Service>) -> Read<Vec<SlotData>> {
         .iter()
         .filter(|it| it.is_wanted(view))
     {
-        for (_, claim) in slot.claims(view)? {
-            let moving = DataMove::of(view, slot, &claim.node)?;
+        let claims = slot.claims(view)?;
+        let own_node = claims.first().map(|(_, it)| it.node.clone());
+        for (_, claim) in claims {
+            let moving = match DataMove::of(view, slot, &claim.node)? {
+                None if own_node.as_ref() == Some(&claim.node) => {
+                    due_move(view, slot, &claim.node)?
+                }
+                stored => stored,
+            };
             all.push(SlotData {
                 slot: slot.number,
                 source: claim.source,
@@ -125,6 +132,17 @@ pub fn locate(view: &View, service: &Arc<Service>) -> Read<Vec<SlotData>> {
         }
     }
     Ok(all)
+}
+
+/// The move that the data mover is about to store, so that a client sees it as soon as its drain is acknowledged.
+fn due_move(view: &View, slot: &DataSlot, node: &str) -> Read<Option<DataMove>> {
+    if view.node(node).is_none_or(|it| is_down(it)) || !is_excluded(view, slot, node) {
+        return Ok(None);
+    }
+    let group = Group::of(view, vec![slot.clone()], node)?;
+    Ok(group
+        .must_leave(view)
+        .then(|| group.new_move(group.choose_target(view, ""), 0)))
 }
 
 /// Says which existing data a service that is not stored like this would get, and which data would move.

@@ -158,3 +158,11 @@ fn a_move_without_a_copy_reports_the_volumes_that_the_target_lacks() {
         );
     }
 }
+
+#[test]
+fn the_move_of_a_drain_is_shown_before_the_data_mover_has_run() {
+    let sim = database(|_| ());
+    sim.set_availability("n1", Drain);
+    assert_eq!(moves(&sim), []);
+    assert_ne!(located(&sim)[0].move_status, "");
+}

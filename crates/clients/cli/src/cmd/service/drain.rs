@@ -1,0 +1,87 @@
+//! Waits until the data of services has left a drained node, which its user may be about to turn off.
+
+use serde_json::Value;
+use skep_client::escape;
+use skep_objects::local_data::SlotData;
+use tokio::time::{Instant, sleep};
+
+use super::move_data::{POLL_INTERVAL, PROGRESS_TIMEOUT, data_of, request};
+use crate::cmd::objects::text;
+use crate::context::Context;
+use crate::error::CliError;
+
+/// Fails if a move does. Data that a drain does not move gets a warning.
+pub(in crate::cmd) async fn await_drained_data(
+    context: &Context,
+    host: &str,
+) -> Result<(), CliError> {
+    let mut services = match request(context, "/services", None).await? {
+        Value::Array(all) => all,
+        _ => Vec::new(),
+    };
+    services.retain(|it| !it["Spec"]["TaskTemplate"]["ContainerSpec"]["Mounts"].is_null());
+    let (mut printed, mut since) = (Vec::new(), Instant::now());
+    while !services.is_empty() {
+        let node = request(context, &format!("/nodes/{}", escape(host)), None).await?;
+        let remaining = data_on(context, &node, &mut services).await?;
+        let lines: Vec<_> = remaining
+            .iter()
+            .map(|(name, it)| describe(name, it))
+            .collect();
+        let moves = || {
+            remaining
+                .iter()
+                .map(|it| &it.1)
+                .filter(|it| !it.move_status.is_empty())
+        };
+        let is_up = node["Status"]["State"] != "down";
+        if moves().next().is_none() {
+            lines.iter().for_each(|it| eprintln!("WARNING: {it}"));
+            break;
+        }
+        if !is_up || moves().all(|it| it.move_failed) || since.elapsed() >= PROGRESS_TIMEOUT {
+            return Err(CliError::new(format!(
+                "{}\n{host} is drained, but its data has not moved: see `skep swarm doctor`",
+                lines.join("\n")
+            )));
+        }
+        for line in lines.iter().filter(|it| !printed.contains(*it)) {
+            eprintln!("{line}");
+            since = Instant::now();
+        }
+        printed = lines;
+        sleep(POLL_INTERVAL).await;
+    }
+    Ok(())
+}
+
+/// The data on the node, with the name of its service. Removes the services that have none there.
+async fn data_on(
+    context: &Context,
+    node: &Value,
+    services: &mut Vec<Value>,
+) -> Result<Vec<(String, SlotData)>, CliError> {
+    let mut found = Vec::new();
+    for service in std::mem::take(services) {
+        let mut data = match data_of(context, text(&service, "/ID")).await {
+            // dockerd and earlier releases move nothing.
+            Err(error) if matches!(error.status, Some(404 | 501)) => continue,
+            data => data?,
+        };
+        data.retain(|it| node["ID"] == it.node_id);
+        if !data.is_empty() {
+            let name = text(&service, "/Spec/Name");
+            found.extend(data.into_iter().map(|it| (name.to_owned(), it)));
+            services.push(service);
+        }
+    }
+    Ok(found)
+}
+
+fn describe(service: &str, data: &SlotData) -> String {
+    let (source, slot, host) = (&data.source, data.slot, &data.hostname);
+    match data.move_status.as_str() {
+        "" => format!("{source} of {service}.{slot} stays on {host}"),
+        status => format!("{source} of {service}.{slot}: {status}"),
+    }
+}
