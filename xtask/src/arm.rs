@@ -1,5 +1,4 @@
-//! ARM64 from other machines: the compiler for it, and `cargo xtask arm`, the tests of what differs between
-//! processors, run by `qemu-user`.
+//! Cross-compilation for ARM64, and `cargo xtask arm`: the architecture-specific tests, run by `qemu-user`.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -12,7 +11,7 @@ use crate::debian::{self, Archive};
 use crate::packages;
 
 pub const TARGET: &str = "aarch64-unknown-linux-gnu";
-/// Crates that need no more of a machine than a processor.
+/// Crates whose unit tests can run under emulation.
 const CRATES: [&str; 3] = ["skep-objects", "skep-runtime", "skep-template"];
 /// Tests of system calls that `qemu-user` does not have: `openat2` and `bpf`.
 const LEFT_OUT: [&str; 3] = [
@@ -20,7 +19,7 @@ const LEFT_OUT: [&str; 3] = [
     "a_part_is_within_or_refused",
     "the_kernel_takes_the_program",
 ];
-/// Debian's newer Rust, which its browsers are built with, for both processors.
+/// Debian's newer Rust, which its browsers are built with, for both architectures.
 const COMPILER: [&str; 3] = [
     "rustc-web",
     "libstd-rust-web-dev:amd64",
@@ -37,7 +36,7 @@ pub fn test() -> Result<()> {
     run(&mut cargo)
 }
 
-/// The same as a part of all tests, where that takes no other compiler: it says what it leaves out.
+/// Runs the tests if the ARM64 standard library is installed. Otherwise reports them as skipped.
 pub fn test_if_at_hand() -> Result<()> {
     if has_library()? {
         return test();
@@ -46,8 +45,8 @@ pub fn test_if_at_hand() -> Result<()> {
     Ok(())
 }
 
-/// Has cargo find all that it needs to build for ARM64. Where Rust has no standard library for it
-/// (`rustup target add` brings that), Debian's compiler is fetched, with a library of its own.
+/// Configures cargo to cross-compile for ARM64. If the target is not installed (`rustup target add`), downloads
+/// Debian's compiler and standard library.
 pub fn prepare(cargo: &mut Command) -> Result<()> {
     packages::install_for_arm()?;
     if !has_library()? {
@@ -63,7 +62,7 @@ fn has_library() -> Result<bool> {
     Ok(libraries.join(TARGET).join("lib").is_dir())
 }
 
-/// Its path; fetched once, into the folder of what was built.
+/// Downloads the compiler into `target` once, and returns its path.
 fn debian_s_compiler() -> Result<PathBuf> {
     let target = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target");
     let folder = target.canonicalize()?.join("debian-rust");
@@ -76,7 +75,7 @@ fn debian_s_compiler() -> Result<PathBuf> {
         release: &debian::release()?,
         architectures: &["amd64", "arm64"],
     };
-    // This machine's own C library goes with its own loader.
+    // libc must match this machine's dynamic loader.
     let is_library = |name: &str| name.starts_with("lib") && !name.starts_with("libc6");
     archive.unpack(&COMPILER, is_library, &folder)?;
     let at = folder.display();

@@ -1,4 +1,4 @@
-//! `cargo xtask bench`: prints figures, each with its ratio to the peer or floor of the same run.
+//! `cargo xtask bench`: prints measurements, each with its ratio to a peer or baseline from the same run.
 
 use std::process::Command;
 

@@ -1,5 +1,5 @@
-//! This program in the place of the compiler: cargo calls it for the crates of the workspace alone, so
-//! that these are compiled in a way of their own and everything else is shared with other builds.
+//! xtask as `RUSTC_WORKSPACE_WRAPPER`: workspace crates get extra flags, while dependencies are shared with other
+//! builds.
 
 use std::ffi::OsString;
 use std::io::ErrorKind;
@@ -12,24 +12,22 @@ use anyhow::{Context as _, Result};
 use crate::command::{cargo, output};
 use crate::fuzz::COUNTERS;
 
-/// The Rust whose formatter and lints the sources follow. Those of another version fail no run.
+/// The Rust version for rustfmt and clippy. With another version they are skipped.
 pub const LINTED_VERSION: &str = "1.95";
 
 /// What the workspace's crates are compiled for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
-    /// With counters of edges.
+    /// With edge coverage counters.
     Fuzz,
-    /// By clippy's own compiler, which checks while it compiles: `cargo clippy` would read all crates
-    /// a second time.
+    /// With `clippy-driver`, which lints while it compiles. `cargo clippy` would need a second pass.
     Lint,
 }
 
 impl Purpose {
     const ALL: [Self; 2] = [Self::Fuzz, Self::Lint];
 
-    /// The name by which cargo calls this program. Cargo tells builds apart by it: under one name for
-    /// both, it would take crates without counters for those with them.
+    /// The wrapper's file name. It is part of cargo's fingerprint, so it keeps the two builds apart.
     fn name(self) -> &'static str {
         match self {
             Self::Fuzz => "xtask-fuzz",
@@ -40,7 +38,7 @@ impl Purpose {
 
 pub fn own_path() -> Result<PathBuf> {
     let own = std::env::current_exe().context("find this program")?;
-    // Cargo puts a new xtask into its place when it builds one; the kernel then calls the old "(deleted)".
+    // After cargo has rebuilt xtask, the kernel appends "(deleted)" to the path.
     Ok(own.to_string_lossy().replace(" (deleted)", "").into())
 }
 
@@ -55,7 +53,7 @@ pub fn can_lint() -> bool {
     })
 }
 
-/// Has `cargo` call this program in the place of rustc.
+/// Makes `cargo` use this program as its rustc wrapper.
 pub fn stand_in(cargo: &mut Command, purpose: Purpose) -> Result<()> {
     if purpose == Purpose::Lint && !can_lint() {
         return Ok(());
@@ -72,7 +70,7 @@ pub fn stand_in(cargo: &mut Command, purpose: Purpose) -> Result<()> {
     Ok(())
 }
 
-/// Where this program was called in the place of rustc: calls it. Cargo's first argument is its path.
+/// Runs the compiler if this program was invoked as the wrapper. The first argument is rustc's path.
 pub fn as_rustc() -> Option<ExitCode> {
     let called = std::env::args_os().next()?;
     let called = Path::new(&called).file_name()?;
@@ -85,12 +83,11 @@ pub fn as_rustc() -> Option<ExitCode> {
     let mut command = match purpose {
         Purpose::Fuzz => {
             let mut command = Command::new(rustc);
-            // Build scripts and macros run on this machine while others are compiled; no target is
-            // named for them.
+            // Build scripts and procedural macros have no `--target`, and are not instrumented.
             if args.iter().any(|arg| arg == "--target") {
                 command.args(COUNTERS);
             }
-            // The last one counts. What a panic says has its line all the same.
+            // Overrides cargo's flag. Panic messages still have line numbers.
             args.push("-Cdebuginfo=0".into());
             command
         }

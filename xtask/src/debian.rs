@@ -1,4 +1,4 @@
-//! Files out of Debian's packages, without installing anything.
+//! Extracts Debian packages without installing them.
 
 use std::path::Path;
 use std::process::Command;
@@ -7,15 +7,15 @@ use anyhow::{Context, Result, bail};
 
 use crate::command::run;
 
-/// Where packages come from, and for which processors.
+/// The Debian release and architectures to download packages for.
 pub struct Archive<'a> {
     pub release: &'a str,
-    /// Debian's names of processors; this machine's alone, where none is named.
+    /// Debian's architecture names. Empty for the native one.
     pub architectures: &'a [&'a str],
 }
 
 impl Archive<'_> {
-    /// Unpacks packages into a folder, with those of their dependencies that `takes` wants.
+    /// Unpacks packages into a folder, with the dependencies that `takes` accepts.
     pub fn unpack(
         &self,
         packages: &[&str],
@@ -65,7 +65,7 @@ impl Archive<'_> {
         Ok(std::fs::remove_dir_all(&work)?)
     }
 
-    /// Settings by which apt knows this archive alone, and nothing that is installed.
+    /// Configures apt to use only this archive, and to ignore installed packages.
     fn configure(&self, work: &Path) -> Result<()> {
         let key = "signed-by=/usr/share/keyrings/debian-archive-keyring.gpg";
         let (release, mirrors) = (self.release, mirrors());
@@ -73,7 +73,7 @@ impl Archive<'_> {
             bail!("no address of Debian's packages in /etc/apt: this needs Debian");
         };
         let mut lines = format!("deb [{key}] {mirror} {release} main\n");
-        // Newer compilers come with the security updates of browsers. The newest packages have no such updates.
+        // Newer compilers are in the security suite, which sid does not have.
         let updates = mirrors.iter().find(|address| is_security(address));
         if let Some(mirror) = updates.filter(|_| release != "sid") {
             lines += &format!("deb [{key}] {mirror} {release}-security main\n");
@@ -91,7 +91,7 @@ impl Archive<'_> {
     }
 }
 
-/// This system's release, where it is Debian.
+/// This system's release codename, if it is Debian.
 pub fn release() -> Result<String> {
     let text = std::fs::read_to_string("/etc/os-release").context("read /etc/os-release")?;
     let value = |key: &str| text.lines().find_map(|line| line.strip_prefix(key));
@@ -109,7 +109,7 @@ pub fn mirror() -> Option<String> {
     mirrors().into_iter().find(is_usable)
 }
 
-/// Where this system's own packages come from.
+/// The mirrors in this system's apt sources.
 fn mirrors() -> Vec<String> {
     let text =
         std::fs::read_to_string("/etc/apt/sources.list.d/debian.sources").unwrap_or_default();

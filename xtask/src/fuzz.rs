@@ -1,7 +1,7 @@
-//! Fuzzing guided by coverage, with the stable compiler.
+//! Coverage-guided fuzzing with the stable compiler.
 //!
-//! skep's own crates are compiled with LLVM's counters of edges; what they depend on is not, and is
-//! taken as it is from other builds ([`compiler`](crate::compiler)).
+//! Only skep's crates are instrumented with LLVM's edge counters. Dependencies are reused from other builds
+//! ([`compiler`](crate::compiler)).
 
 use std::process::Command;
 
@@ -20,13 +20,12 @@ pub const COUNTERS: [&str; 3] = [
 pub fn fuzz(args: &[String]) -> Result<()> {
     let mut build = Command::new("cargo");
     build
-        // It looks at a million counters after each input.
+        // The fuzzer scans a million counters after each input.
         .args(["--config", "profile.dev.package.skep-fuzz.opt-level=3"])
-        // Of the whole workspace, with what tests need: so the crates that skep depends on have the
-        // features that they have in a build of the tests, and are taken from there.
+        // Dependencies get the same features as in a test build, so its artifacts are reused.
         .args(["build", "--quiet", "--workspace"])
         .args(["--example", "fuzz"])
-        // Built once for a run, by and large: what would speed up the next build is not worth its room.
+        // Rebuilds are rare, so the incremental cache is not worth its disk space.
         .env("CARGO_INCREMENTAL", "0");
     compiler::stand_in(&mut build, Purpose::Fuzz)?;
     run(&mut build)?;

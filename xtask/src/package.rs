@@ -1,5 +1,5 @@
-//! `cargo xtask package` and `cargo xtask vm`: the packages, and the servers on which they are tested.
-//! Both have a crate of their own, which is built when it is asked for.
+//! `cargo xtask package` and `cargo xtask vm`: builds the packages, and tests them in virtual machines. Each has its
+//! own crate, which is built on demand.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -9,7 +9,7 @@ use anyhow::{Context, Result, bail};
 use crate::arm;
 use crate::command::run;
 
-/// What is built where nothing else is asked for, as `.cargo/config.toml` has it.
+/// The default target, as in `.cargo/config.toml`.
 const TARGET: &str = "x86_64-unknown-linux-gnu";
 
 struct Build {
@@ -18,7 +18,7 @@ struct Build {
 }
 
 impl Build {
-    /// Takes `--profile P` and `--target T` out of the arguments; the rest.
+    /// Parses `--profile P` and `--target T`. Also returns the remaining arguments.
     fn take(args: &[String]) -> Result<(Self, Vec<String>)> {
         let mut build = Self {
             profile: "dist".to_owned(),
@@ -46,7 +46,7 @@ impl Build {
         Ok((build, rest))
     }
 
-    /// Builds the program, and packages of it.
+    /// Builds and packages the program.
     fn run(&self) -> Result<()> {
         let Self { profile, target } = self;
         let mut cargo = Command::new("cargo");
@@ -89,7 +89,7 @@ pub fn package(args: &[String]) -> Result<()> {
     build.run()
 }
 
-/// `cargo xtask vm …`. A test or a bench without packages gets those of this tree.
+/// `cargo xtask vm …`. Without `--deb`, `test` and `bench` build the packages first.
 pub fn vm(args: &[String]) -> Result<()> {
     let mut args = args.to_vec();
     let needs_packages = args

@@ -7,7 +7,7 @@ use anyhow::{Result, bail};
 
 use crate::command::run;
 
-/// What creates the test tools and lists the sources: a file relative to a folder in `PATH`, and its package.
+/// Needed to install the test tools and list the sources: a file relative to a folder in `PATH`, and its package.
 const FOR_TESTS: [(&str, &str); 4] = [
     ("mmdebstrap", "mmdebstrap"),
     (
@@ -18,7 +18,7 @@ const FOR_TESTS: [(&str, &str); 4] = [
     ("git", "git"),
 ];
 
-/// What programs for ARM64 are linked and run with.
+/// The C library, linker and emulator for ARM64.
 const FOR_ARM: [(&str, &str); 3] = [
     ("../aarch64-linux-gnu/lib/libc.a", "libc6-dev-arm64-cross"),
     ("aarch64-linux-gnu-gcc", "gcc-aarch64-linux-gnu"),

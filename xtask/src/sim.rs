@@ -18,7 +18,7 @@ const ARTEFACTS: [&str; 7] = [
     "store",
 ];
 
-/// Runs so many new seeds; a failing one is named by the test, with how to run it again.
+/// Runs N new seeds. On failure, the test prints the seed and how to replay it.
 pub fn run(args: &[String]) -> Result<()> {
     let count: u64 = match args.first() {
         Some(text) => text.parse().context("how many seeds?")?,

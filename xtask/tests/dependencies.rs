@@ -1,4 +1,4 @@
-//! Crates use what their manifests ask for.
+//! Every declared dependency is used.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -6,7 +6,7 @@ use std::process::Command;
 
 use serde_json::Value;
 
-/// Named for a feature that another dependency's use of them needs.
+/// Declared only to enable a feature of a transitive dependency.
 const FOR_A_FEATURE: [&str; 1] = ["zlib_rs"];
 
 #[test]

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
-/// A comment of so many words that begins with one of [`POINTERS`] leads the reader only to what stands below it.
+/// A comment of at most this many words that begins with one of [`POINTERS`] adds nothing to the item's name.
 const FEW_WORDS: usize = 5;
 const POINTERS: [&str; 33] = [
     "all",
@@ -53,7 +53,7 @@ fn doc_comments_say_something() {
     let mut files = 0;
     let mut empty = Vec::new();
     for file in listed.lines().filter(|file| !file.contains("/generated/")) {
-        // One that was removed and not committed yet.
+        // Git still lists a file whose deletion is not staged.
         let Ok(text) = std::fs::read_to_string(root.join(file)) else {
             continue;
         };
@@ -70,7 +70,7 @@ fn doc_comments_say_something() {
     );
 }
 
-/// The doc comments of a file's items, each on one line, with the number of its first.
+/// A file's doc comments, each joined into one line, with its first line number.
 fn doc_comments(text: &str) -> Vec<(usize, String)> {
     let mut found: Vec<(usize, String)> = Vec::new();
     let mut is_inside = false;

@@ -19,7 +19,7 @@ fn files_are_short() {
     let lengths: Vec<(&str, usize)> = listed
         .lines()
         .filter(|file| !file.contains("/generated/") && !TABLES.contains(file))
-        // One that was removed and not committed yet has no text.
+        // Git still lists a file whose deletion is not staged.
         .filter_map(|file| Some((file, std::fs::read_to_string(root.join(file)).ok()?)))
         .map(|(file, text)| (file, text.lines().count()))
         .collect();

@@ -1,4 +1,4 @@
-//! Links of pages, and names of pages in the code, lead to files and headings that are there.
+//! Links in the docs, and paths of docs in the code, point to existing files and headings.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -43,7 +43,7 @@ fn pages_that_the_code_names_are_there() {
     assert!(missing.is_empty(), "no such pages: {missing:#?}");
 }
 
-/// Whether there is such a file, and such a heading in it.
+/// Whether the link's file and heading exist.
 fn leads_somewhere(page: &Path, link: &str) -> bool {
     let (path, heading) = link.split_once('#').unwrap_or((link, ""));
     let target = match path {
@@ -58,7 +58,7 @@ fn leads_somewhere(page: &Path, link: &str) -> bool {
     headings.any(|line| anchor(line) == heading)
 }
 
-/// What a link to a heading says, as GitHub makes it.
+/// The anchor that GitHub generates for a heading.
 fn anchor(heading: &str) -> String {
     let text = heading.trim_start_matches('#').trim().to_lowercase();
     text.chars()
@@ -82,7 +82,7 @@ fn find_files(dir: &Path, extension: &str, found: &mut Vec<PathBuf>) {
     }
 }
 
-/// Targets of links outside blocks of code.
+/// Link targets outside code blocks.
 fn links(text: &str) -> Vec<&str> {
     let mut is_code = false;
     let mut found = Vec::new();
@@ -97,7 +97,7 @@ fn links(text: &str) -> Vec<&str> {
     found
 }
 
-/// Paths of pages from the root of the repository; web addresses have a `/` before them.
+/// Paths of pages relative to the repository. Those after a `/` are parts of URLs, and are skipped.
 fn named_pages(text: &str) -> Vec<&str> {
     let is_path = |c: char| c.is_ascii_alphanumeric() || "/-._".contains(c);
     text.match_indices("docs/")

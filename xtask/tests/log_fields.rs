@@ -1,4 +1,4 @@
-//! Every field and every span of the log is on their page, docs/internals/logging.md, and in one spelling.
+//! Every log field and span is listed in docs/internals/logging.md, with one spelling.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -64,7 +64,7 @@ fn compare(section: &str, names_in: fn(&str) -> Vec<String>) {
     assert!(idle.is_empty(), "on the page, and used nowhere: {idle:?}");
 }
 
-/// Hands over all source files but those of tests.
+/// Calls `found` for each source file, except tests.
 fn read_sources(dir: &Path, found: &mut impl FnMut(&Path, &str)) {
     for entry in fs::read_dir(dir).unwrap() {
         let path = entry.unwrap().path();
@@ -105,7 +105,7 @@ fn calls_of<'a>(name: &'a str, text: &'a str) -> impl Iterator<Item = Vec<String
     places.map(|(at, _)| arguments(&text[at + name.len()..]))
 }
 
-/// The arguments of a call, given what follows its bracket.
+/// The arguments of a call, given the text after its opening parenthesis.
 fn arguments(text: &str) -> Vec<String> {
     let (mut all, mut current, mut depth, mut is_quoted) = (Vec::new(), String::new(), 0, false);
     let mut chars = text.chars();
@@ -138,7 +138,7 @@ fn arguments(text: &str) -> Vec<String> {
     all
 }
 
-/// `node.id = …`, `%error` or `?delay`; none of a message.
+/// The field name in `node.id = …`, `%error` or `?delay`. None for a message.
 fn field(argument: &str) -> Option<String> {
     let argument = argument.trim();
     let start = argument.trim_start_matches(['%', '?']);
@@ -146,7 +146,7 @@ fn field(argument: &str) -> Option<String> {
         .chars()
         .take_while(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || "._".contains(*c))
         .collect();
-    // `target: "…"` is for the log itself.
+    // `target: "…"` is a macro option, not a field.
     let is_directive = start[name.len()..].starts_with(':');
     (!name.is_empty() && !is_directive).then_some(name)
 }

@@ -1,4 +1,4 @@
-//! The top modules of a crate use only those below them: no two lead to each other, by whatever way.
+//! The top-level modules of a crate have no dependency cycles.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -34,7 +34,7 @@ fn a_circle_is_found_with_those_who_lead_to_it() {
     assert_eq!(circle(round.into()).len(), 2);
 }
 
-/// What is left once those are gone that use nothing, again and again.
+/// Repeatedly removes modules without dependencies. The rest are in a cycle, or depend on one.
 fn circle(mut uses: Uses) -> Uses {
     loop {
         let names: BTreeSet<String> = uses.keys().cloned().collect();
@@ -69,7 +69,7 @@ fn read(path: &Path, used: &mut BTreeSet<String>) {
     used.extend(modules_named_in(&code.join("\n")));
 }
 
-/// The first names of all paths that begin with `crate::`, also of `crate::{a::{b, c}, d}`.
+/// The first segments of all paths that begin with `crate::`, also of `crate::{a::{b, c}, d}`.
 fn modules_named_in(code: &str) -> Vec<String> {
     let mut names = Vec::new();
     for path in code.split("crate::").skip(1) {

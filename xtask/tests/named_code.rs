@@ -20,7 +20,7 @@ fn what_pages_quote_is_in_the_sources() {
     for folder in ["crates", "tests", "xtask", "packaging"] {
         for file in files(&root.join(folder)) {
             known.extend(words(&file.to_string_lossy()));
-            // Some files are no texts.
+            // Some files are binary.
             known.extend(words(&fs::read_to_string(&file).unwrap_or_default()));
         }
     }
@@ -50,7 +50,7 @@ fn files(folder: &Path) -> Vec<PathBuf> {
     found
 }
 
-/// Texts between backticks, outside of blocks of code.
+/// Inline code spans, outside code blocks.
 fn quoted(text: &str) -> impl Iterator<Item = &str> {
     let prose = text.split("```").step_by(2);
     prose.flat_map(|part| part.split('`').skip(1).step_by(2))

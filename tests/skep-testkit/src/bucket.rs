@@ -1,4 +1,4 @@
-//! A server that speaks S3, which every host of a lab reaches.
+//! A fake S3 server, reachable from every host of a lab.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -12,13 +12,13 @@ use crate::wait::eventually;
 
 const PORT: u16 = 5010;
 
-/// One bucket in a namespace of the lab, for whoever has the secret key `secret`.
+/// One bucket in a namespace of the lab. Its secret key is `secret`.
 #[derive(Debug)]
 pub struct Bucket {
     _process: ChildGuard,
     namespace: PathBuf,
     address: SocketAddr,
-    /// As `skep` and `restic` take it.
+    /// The repository URL for `skep` and `restic`.
     pub place: String,
 }
 
@@ -41,7 +41,7 @@ impl Bucket {
         Ok(bucket)
     }
 
-    /// Removes the bucket with all that is in it.
+    /// Removes the bucket and its objects.
     pub fn remove(&self) {
         self.control("remove");
     }

@@ -2,13 +2,13 @@
 
 use std::process::Child;
 
-/// A program that ends with the test, however that ends.
+/// Kills a child process on drop, also after a panic.
 #[derive(Debug)]
 pub struct ChildGuard(pub Child);
 
 impl Drop for ChildGuard {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // It may have exited already.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }

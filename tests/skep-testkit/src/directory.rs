@@ -1,4 +1,4 @@
-//! Where one engine of a test has everything.
+//! The temporary directory and cgroup of a test's engine.
 
 use std::path::Path;
 
@@ -6,8 +6,8 @@ use anyhow::Result;
 use skep_lab::{end_cgroup, unmount_all};
 use tempfile::TempDir;
 
-/// A directory, and the name of a cgroup for the engine's containers. Both go with it, and all that is still
-/// mounted or runs there.
+/// A directory, and the name of a cgroup for the engine's containers. Dropping it removes both, with any remaining
+/// mounts and processes.
 #[derive(Debug)]
 pub struct EngineDirectory {
     dir: TempDir,
@@ -15,7 +15,7 @@ pub struct EngineDirectory {
 }
 
 impl EngineDirectory {
-    /// Makes one in the directory of temporary files.
+    /// Creates one in the system's temporary directory.
     pub fn new() -> Result<Self> {
         let dir = tempfile::tempdir()?;
         let name = dir.path().file_name().unwrap_or_default().to_string_lossy();

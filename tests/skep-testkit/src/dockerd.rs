@@ -1,4 +1,4 @@
-//! A host that runs dockerd in the place of skep: a real peer to be tested against.
+//! Runs dockerd on a lab host, as a real peer to test against.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -8,9 +8,8 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use skep_lab::{Host, request, within};
 
-/// The daemon starts a containerd of its own, below its exec root, where it finds no other's socket:
-/// the mount namespace hides those that the machine may run, and takes the daemon's mounts with it
-/// when it ends. The host name is set in a UTS namespace.
+/// dockerd starts its own containerd only if it finds no containerd socket. The mount namespace hides the machine's
+/// socket, and releases dockerd's mounts on exit. The host name is set in a UTS namespace.
 const SCRIPT: &str = r#"echo "$0" > /proc/sys/kernel/hostname && mkdir -p /run/containerd \
 && mount -t tmpfs tmpfs /run/containerd && exec "$@""#;
 
@@ -40,7 +39,7 @@ pub fn newest_dockerd() -> Result<PathBuf> {
     Ok(program)
 }
 
-/// Where dockerd finds its other programs: beside it first.
+/// `PATH` with dockerd's own directory first.
 fn search_path(program: &Path) -> Result<std::ffi::OsString> {
     let others = std::env::var_os("PATH").unwrap_or_default();
     let folders = program.parent().map(Path::to_owned).into_iter();
@@ -52,8 +51,8 @@ fn search_path(program: &Path) -> Result<std::ffi::OsString> {
 /// How long dockerd may take until it answers.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Starts dockerd on a host that runs skep: its data are in `docker` in the host's directory, its socket is `docker.sock`.
-/// `command` begins a process on the host, and may do something before. It ends with the lab.
+/// Starts dockerd on a host that runs skep, with the data root `docker` and the socket `docker.sock` in the host's
+/// directory. `command` launches it on the host, possibly through a wrapper. It is killed with the lab.
 #[allow(clippy::zombie_processes)]
 pub fn start_dockerd_beside(
     host: &Host,
@@ -122,7 +121,7 @@ impl DockerdHost for Host {
             .arg("--pidfile")
             .arg(self.dir.join("dockerd.pid"))
             .args(["--cgroup-parent", self.cgroup()])
-            // Its swarm needs no bridge of its own, and the machine's address ranges may overlap.
+            // Swarm needs no default bridge, and its subnet may overlap with the machine's.
             .arg("--bridge=none")
             .args(flags)
             .stdin(Stdio::null())

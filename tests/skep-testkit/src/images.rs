@@ -7,7 +7,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, bail};
 
-/// busybox with its usual names, as `docker import` takes it.
+/// busybox with links for common applets, as an archive for `docker import`.
 pub fn busybox() -> Result<Vec<u8>> {
     let mut tar = Archive::new();
     tar.busybox()?;
@@ -23,7 +23,7 @@ pub fn busybox_with(users: &str, groups: &str) -> Result<Vec<u8>> {
     tar.finish()
 }
 
-/// busybox with scripts beside it: each with its path and its text.
+/// busybox and scripts, given as path and content.
 pub fn scripts(scripts: &[(&str, &str)]) -> Result<Vec<u8>> {
     let mut tar = Archive::new();
     tar.busybox()?;
@@ -33,7 +33,7 @@ pub fn scripts(scripts: &[(&str, &str)]) -> Result<Vec<u8>> {
     tar.finish()
 }
 
-/// An image registry that keeps what it gets in `/var/lib/registry`.
+/// An image registry with its storage in `/var/lib/registry`.
 pub fn registry() -> Result<Vec<u8>> {
     let mut tar = Archive::new();
     tar.busybox()?;
@@ -44,7 +44,7 @@ pub fn registry() -> Result<Vec<u8>> {
     tar.finish()
 }
 
-/// nginx with the libraries it needs, and busybox beside it.
+/// nginx with its shared libraries, and busybox.
 pub fn nginx() -> Result<Vec<u8>> {
     let mut tar = Archive::new();
     tar.busybox()?;
@@ -61,7 +61,7 @@ pub fn nginx() -> Result<Vec<u8>> {
     tar.finish()
 }
 
-/// Files that compress to about half, `count` of 100 kB: what layers of real images are like.
+/// `count` files of 100 kB that compress to about half, like real image layers.
 pub fn bulk(seed: usize, count: usize) -> Result<Vec<u8>> {
     const BLOCK: usize = 4096;
     let mut tar = Archive::new();
@@ -88,7 +88,7 @@ pub fn bulk(seed: usize, count: usize) -> Result<Vec<u8>> {
     tar.finish()
 }
 
-/// One file that no compression makes smaller.
+/// An archive with one incompressible file.
 pub fn noise(seed: u64, megabytes: usize) -> Result<Vec<u8>> {
     let mut state = 0x9e37_79b9_7f4a_7c15_u64 ^ (seed + 1);
     let mut content = Vec::with_capacity(megabytes << 20);
@@ -167,7 +167,7 @@ impl Archive {
             .try_for_each(|dir| self.directory(dir))
     }
 
-    /// A program and the libraries that the loader finds for it.
+    /// Adds a program and its shared libraries.
     fn program(&mut self, path: &Path, target: &str) -> Result<()> {
         self.file(target, &fs::read(path)?, 0o755)?;
         let output = Command::new("ldd")

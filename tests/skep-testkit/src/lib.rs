@@ -1,5 +1,4 @@
-//! What tests have besides the hosts and clusters of `skep-lab`: images, a registry, dockerd as a peer,
-//! steady load.
+//! Test fixtures on top of `skep-lab`: images, a registry, dockerd as a peer, a load generator.
 
 mod bucket;
 mod child_guard;

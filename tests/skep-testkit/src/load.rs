@@ -1,4 +1,4 @@
-//! Steady load: short requests, one after another, from network namespaces, until told to stop.
+//! A load generator: sends sequential HTTP requests from network namespaces until it is stopped.
 
 use std::fs::File;
 use std::io::{Read, Write};
@@ -14,20 +14,18 @@ use parking_lot::Mutex;
 
 /// Between two requests of a thread.
 const REQUEST_PAUSE: Duration = Duration::from_millis(4);
-/// Longer than a connection takes whose first packets went to a node that was just lost: its second
-/// try is after one second, the third after three.
+/// Allows for SYN retransmissions, after one and three seconds, when a node has just failed.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(8);
-/// What hangs for so long never ends, and is reported while it is known what happened around it.
+/// Short, so that a hung request is reported close to its cause.
 const READ_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// A request that was not answered as it should be.
+/// A request that did not get status 200.
 #[derive(Debug, Clone)]
 pub struct Failure {
     pub began: Instant,
-    /// Whether the connection was made: the request was in flight.
+    /// Whether the connection was established, so that the request was in flight.
     pub connected: bool,
-    /// Whom it asked from where, when in the life of the load, how long it took, and what came of
-    /// it.
+    /// The destination, source, error, start time and duration.
     pub text: String,
 }
 
@@ -58,7 +56,7 @@ impl Load {
         }
     }
 
-    /// A thread more, which asks these addresses in turn from a namespace.
+    /// Adds a thread that sends requests to these addresses in turn, from a namespace.
     pub fn add(&mut self, namespace: &Path, addresses: &[SocketAddr]) {
         let (shared, addresses) = (Arc::clone(&self.shared), addresses.to_vec());
         let namespace = PathBuf::from(namespace);
@@ -89,11 +87,11 @@ impl Load {
         std::mem::take(&mut *self.shared.failures.lock())
     }
 
-    /// Lets the last requests end.
+    /// Stops the threads, and waits for requests in flight.
     pub fn stop(&mut self) {
         self.shared.stop.store(true, Ordering::Relaxed);
         for thread in self.threads.drain(..) {
-            // A panic of it is reported where it happened.
+            // A thread prints its own panic.
             let _ = thread.join();
         }
     }
@@ -143,7 +141,7 @@ impl Shared {
     }
 }
 
-/// Asks once; `own` becomes the connection's own address when it is made.
+/// Sends one request. Sets `own` to the local address once connected.
 fn exchange(address: SocketAddr, own: &mut Option<SocketAddr>) -> std::io::Result<Vec<u8>> {
     let mut stream = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT)?;
     *own = Some(stream.local_addr()?);

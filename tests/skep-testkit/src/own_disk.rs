@@ -1,4 +1,4 @@
-//! An ext4 file system of its own as a host's data root, so that it can fail alone.
+//! A separate ext4 file system as a host's data root, so that disk faults affect only that host.
 
 use std::fs;
 use std::path::{Path, PathBuf};

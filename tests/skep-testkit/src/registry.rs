@@ -15,22 +15,22 @@ use crate::wait::eventually;
 pub struct Registry {
     /// Tests can pause it.
     pub process: ChildGuard,
-    /// `address:port`, as images name it.
+    /// `address:port`, as in image references.
     pub name: String,
 }
 
-/// The account at registries that want one.
+/// The credentials for registries with authentication.
 const ACCOUNT: (&str, &str) = ("ann", "correct horse");
-/// Its password as bcrypt keeps it.
+/// The password's bcrypt hash.
 const ACCOUNT_HASH: &str = "$2b$05$abcdefghijklmnopqrstuuHNbAKRhpaujgo33bRWs.NLUTJO3lOy2";
 
 impl Registry {
-    /// Starts one in a namespace; its files lie below `dir`.
+    /// Starts a registry in a namespace, with its files below `dir`.
     pub fn start(namespace: &Path, address: &str, dir: &Path) -> Result<Self> {
         Self::serve(namespace, address, 5000, dir, "")
     }
 
-    /// One that has the same images, for whoever has an account: its name and password.
+    /// Starts a second registry with the same images, which requires a login. Also returns the user and password.
     pub fn with_account(&self, namespace: &Path, dir: &Path) -> Result<(Self, [&'static str; 2])> {
         let (user, password) = ACCOUNT;
         let accounts = dir.join("registry/accounts");
@@ -74,10 +74,10 @@ impl Registry {
         Ok(registry)
     }
 
-    /// Runs `work` while the registry answers nothing for its first `pause`.
+    /// Runs `work`, with the registry suspended until `pause` has elapsed.
     ///
     /// # Panics
-    /// The registry has ended.
+    /// The registry has exited.
     pub fn slowly<T>(&self, pause: std::time::Duration, work: impl FnOnce() -> T) -> T {
         let pid = self.process.0.id().to_string();
         let signal = |name: &str| {

@@ -9,25 +9,25 @@ use crate::dockerd::DockerdHost as _;
 use crate::images;
 use crate::registry::Registry;
 
-/// A cluster, a namespace that stands for the outside, and a registry in it.
+/// A cluster, and a registry in an external client's namespace.
 #[derive(Debug)]
 pub struct Site {
     pub cluster: Cluster,
-    /// A namespace on the hosts' network that is no host.
+    /// A namespace on the hosts' network, without a daemon.
     pub client: PathBuf,
-    /// The image in the registry, as hosts name it.
+    /// The reference of the image in the registry.
     pub image: String,
-    /// Ends when it is dropped.
+    /// Stops on drop.
     pub registry: Registry,
 }
 
-/// Clusters as tests want them.
+/// Extensions of [`ClusterBuilder`] for tests.
 pub trait TestCluster {
     /// Debian's dockerd on every host instead of skep, for comparison.
     fn dockerd(self) -> Self;
-    /// Starts, with a web server in the registry that listens at port 80.
+    /// Starts the cluster, with an nginx image in the registry. nginx listens on port 80.
     fn with_nginx(self, program: impl Into<PathBuf>) -> Result<Site>;
-    /// Starts, with a shell and its tools in the registry.
+    /// Starts the cluster, with a busybox image in the registry.
     fn with_busybox(self, program: impl Into<PathBuf>) -> Result<Site>;
 }
 

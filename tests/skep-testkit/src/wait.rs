@@ -1,10 +1,10 @@
-//! Waiting in tests: what does not happen in time is a panic.
+//! Polling for tests, with a panic on timeout.
 
 use std::time::Duration;
 
 use skep_lab::{DEADLINE, within};
 
-/// Asks until there is an answer. Panics with the last refusal where there is none in time.
+/// Polls until the closure succeeds. On timeout, panics with its last error.
 pub fn eventually<T>(what: &str, ask: impl FnMut() -> Result<T, String>) -> T {
     eventually_within(DEADLINE, what, ask)
 }

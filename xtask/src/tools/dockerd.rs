@@ -11,7 +11,7 @@ use crate::debian::Archive;
 /// Debian's releases, newest first.
 const RELEASES: [&str; 2] = ["sid", "trixie"];
 const PACKAGES: [&str; 3] = ["docker.io", "containerd", "runc"];
-/// The programs of an engine: where the packages have them, and what dockerd calls them.
+/// Each program's path in the packages, and the name that dockerd expects.
 const PROGRAMS: [(&str, &str); 5] = [
     ("usr/sbin/dockerd", "dockerd"),
     ("usr/bin/containerd", "containerd"),
@@ -34,7 +34,7 @@ pub fn install() -> Result<()> {
         std::fs::create_dir_all(&folder)?;
         for (from, name) in PROGRAMS {
             let program = unpacked.join(from);
-            // A runc that this system's libraries are too old for: the installed one serves.
+            // If runc needs newer libraries than this system has, the installed one is used.
             if runs(&program) {
                 std::fs::copy(&program, folder.join(name))?;
             }

@@ -1,4 +1,4 @@
-//! Bodies of requests and answers.
+//! Request and response bodies.
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt as _, TryStreamExt as _};
@@ -28,7 +28,7 @@ pub fn streamed(stream: impl Stream<Item = std::io::Result<Bytes>> + Send + 'sta
     http_body_util::BodyExt::boxed(StreamBody::new(SyncStream::new(stream).map_ok(Frame::data)))
 }
 
-/// A stream that several threads may hold, of which one at a time can read.
+/// Makes a stream `Sync` with a mutex.
 struct SyncStream<S>(std::sync::Mutex<std::pin::Pin<Box<S>>>);
 
 impl<S> SyncStream<S> {
@@ -49,7 +49,7 @@ impl<S: Stream> Stream for SyncStream<S> {
     }
 }
 
-/// What an answer sends, as it comes.
+/// A response body as a stream of chunks.
 pub fn data(body: Incoming) -> impl Stream<Item = Result<Bytes, CliError>> + Unpin {
     Box::pin(BodyStream::new(body).filter_map(|frame| async {
         match frame {
@@ -59,7 +59,7 @@ pub fn data(body: Incoming) -> impl Stream<Item = Result<Bytes, CliError>> + Unp
     }))
 }
 
-/// JSON values out of a stream of bytes, one after the other.
+/// Decodes a byte stream into JSON values.
 pub fn json_lines(
     bytes: impl Stream<Item = Result<Bytes, CliError>> + Unpin,
 ) -> impl Stream<Item = Result<Value, CliError>> + Unpin {

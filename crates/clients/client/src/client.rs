@@ -19,7 +19,7 @@ use crate::servers::{Scope, Servers};
 /// The newest API version that this command line speaks.
 const NEWEST: &str = "1.50";
 
-/// What a daemon says of itself when it is pinged.
+/// A daemon's response to a ping.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Ping {
     /// The newest API version that it speaks.
@@ -28,19 +28,19 @@ pub struct Ping {
     pub os: String,
     /// Whether the daemon has experimental features.
     pub experimental: bool,
-    /// Its part in a swarm: `inactive`, `active/manager`, ...
+    /// Its swarm state and role: `inactive`, `active/manager`, ...
     pub swarm: Option<String>,
 }
 
-/// A client of one daemon. The version is agreed on at the first request.
+/// A client of one daemon. The API version is negotiated at the first request.
 #[derive(Debug)]
 pub struct Client {
-    /// Why there is none shows at the first request: some commands make none.
+    /// An error is deferred to the first request, because some commands make none.
     endpoint: Result<Endpoint, CliError>,
     pinned: Option<String>,
     headers: Vec<(String, String)>,
     agreed: Mutex<Option<String>>,
-    /// The path that leads through this daemon to the engine of another node. Otherwise empty.
+    /// The path prefix that proxies requests to another node's engine, or empty.
     prefix: String,
     pool: Pool,
 }
@@ -62,7 +62,7 @@ impl Client {
         }
     }
 
-    /// A client of the same daemon that others can own.
+    /// An owned client of the same daemon.
     pub fn another(&self) -> Self {
         let agreed = self.agreed.lock().ok().and_then(|it| it.clone());
         Self {
@@ -166,7 +166,7 @@ impl Client {
         self.json(Method::GET, path, None).await
     }
 
-    /// POST of a JSON body, decoded; null where there is no answer.
+    /// POST of a JSON body, decoded; null for an empty response.
     pub async fn post(&self, path: &str, body: &Value) -> Result<Value, CliError> {
         self.json(Method::POST, path, Some(body)).await
     }
@@ -215,7 +215,7 @@ impl Client {
         })
     }
 
-    /// A request whose answer streams.
+    /// A request with a streamed response.
     pub async fn stream(
         &self,
         method: Method,
@@ -235,7 +235,7 @@ impl Client {
             .map_err(move |_| CliError::new(format!("{LOST}the connection to {daemon} was lost"))))
     }
 
-    /// A request whose answer's head matters.
+    /// Returns the response with its status and headers.
     pub async fn send(
         &self,
         method: Method,
@@ -246,7 +246,7 @@ impl Client {
         checked(self.forward(method, path, headers, body).await?).await
     }
 
-    /// A request whose answer is handed on as it is, refusals too.
+    /// Returns the response unchanged, also with an error status.
     pub async fn forward(
         &self,
         method: Method,
@@ -297,7 +297,7 @@ impl Client {
         answer
     }
 
-    /// A connection for several requests, one after the other: one by ssh takes a while to open.
+    /// A connection for sequential requests, because connecting over SSH is slow.
     pub async fn keep_connection(&self) -> Result<Connection, CliError> {
         self.open(&Method::GET, "/").await
     }

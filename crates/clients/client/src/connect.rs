@@ -36,16 +36,16 @@ pub enum Endpoint {
     Tcp {
         /// `host:port`.
         address: String,
-        /// What all paths begin with; nothing, but behind some proxies.
+        /// The path prefix. Empty, except behind some proxies.
         base: String,
-        /// TLS, if it is spoken.
+        /// The TLS files; none for plain HTTP.
         tls: Option<TlsFiles>,
     },
     /// Another host's `system dial-stdio`, through the program `ssh`.
     Ssh(String),
     /// Hosts with skep, through the program `ssh`.
     Servers(Servers),
-    /// The daemon that this process is.
+    /// The daemon in this process.
     Inside(Dialer),
 }
 
@@ -66,7 +66,7 @@ impl fmt::Debug for Dialer {
     }
 }
 
-/// A connection, whatever it runs over.
+/// A connection over any transport.
 pub trait Io: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Io for T {}
 
@@ -120,7 +120,7 @@ impl Endpoint {
         Ok(self)
     }
 
-    /// What goes into the `Host` header.
+    /// The value of the `Host` header.
     pub(super) fn host_header(&self) -> &str {
         match self {
             Self::Unix(_) | Self::Inside(_) => "api.moby.localhost",
@@ -129,7 +129,7 @@ impl Endpoint {
         }
     }
 
-    /// How to start a daemon, where it would be on this host.
+    /// A hint on how to start the daemon, if the endpoint is local.
     fn start_hint(&self) -> &'static str {
         match self {
             Self::Unix(_) => START_HINT.get().copied().unwrap_or_default(),
@@ -137,7 +137,7 @@ impl Endpoint {
         }
     }
 
-    /// A path as this daemon is asked for it.
+    /// A request path with the endpoint's prefix.
     pub(super) fn path(&self, path: &str) -> String {
         match self {
             Self::Tcp { base, .. } => format!("{base}{path}"),
@@ -145,7 +145,7 @@ impl Endpoint {
         }
     }
 
-    /// A path with scheme and host, as Docker tells it.
+    /// The full URL, as in Docker's error messages.
     pub(super) fn url(&self, path: &str) -> String {
         match self {
             Self::Unix(socket) => format!("http://{}{path}", escape(&socket.to_string_lossy())),

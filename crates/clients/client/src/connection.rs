@@ -9,7 +9,7 @@ use crate::connect::Endpoint;
 use crate::connection_error::{NoConnection, cause};
 use crate::error::{CliError, LOST};
 
-/// A connection to a daemon. An answer has to be read to its end before the next request.
+/// A connection to a daemon. A response must be read completely before the next request.
 #[derive(Debug)]
 pub struct Connection {
     endpoint: Endpoint,
@@ -35,7 +35,7 @@ impl Connection {
             .await
             .map_err(|error| lost(cause(&error)))?;
         tokio::spawn(async move {
-            // Its end shows in the answer's body.
+            // Errors are reported through the response body.
             let _ = connection.with_upgrades().await;
         });
         Ok(Self {
@@ -51,7 +51,7 @@ impl Connection {
         self.sender.is_ready()
     }
 
-    /// Sends a request; gives the answer as it is, refusals too.
+    /// Sends a request. Returns the response unchanged, also with an error status.
     pub async fn send(
         &mut self,
         method: Method,

@@ -15,7 +15,7 @@ use crate::error::{CliError, LOST};
 /// How often a blob is sent again when the connection breaks.
 const ATTEMPTS: u64 = 5;
 
-/// An answer with its whole body.
+/// A response with a buffered body.
 #[derive(Debug)]
 pub struct WholeAnswer {
     pub status: StatusCode,
@@ -53,7 +53,7 @@ impl WholeAnswer {
     }
 }
 
-/// A blob, as a manifest names it.
+/// A blob's descriptor in a manifest.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Blob {
     pub digest: String,
@@ -67,9 +67,9 @@ const CONTENT_DIGEST: HeaderName = HeaderName::from_static("docker-content-diges
 pub struct ImageSender {
     there: Client,
     to: Connection,
-    /// What comes before `/v2`: the way to the engine of another node.
+    /// The path prefix before `/v2`, for another node's engine.
     prefix: String,
-    /// The repository's path, and the registry that it is of.
+    /// The repository's path, and its registry.
     name: String,
     domain: String,
 }
@@ -117,12 +117,12 @@ impl ImageSender {
         Ok(answer.status.is_success())
     }
 
-    /// Whether a manifest is there, by its tag or digest.
+    /// Whether a manifest exists, by tag or digest.
     pub async fn has_manifest(&mut self, tag_or_digest: &str) -> Result<bool, CliError> {
         Ok(self.manifest_digest(tag_or_digest).await?.is_some())
     }
 
-    /// The digest of what a tag or a digest resolves to there; none if it does not exist.
+    /// The digest that a tag or digest resolves to. None if it does not exist.
     pub async fn manifest_digest(
         &mut self,
         tag_or_digest: &str,
@@ -133,7 +133,7 @@ impl ImageSender {
         Ok(answer.status.is_success().then_some(digest))
     }
 
-    /// Stores a manifest whose blobs are there; gives its digest.
+    /// Stores a manifest whose blobs are uploaded. Returns its digest.
     pub async fn put_manifest(
         &mut self,
         tag_or_digest: &str,
@@ -220,7 +220,7 @@ impl ImageSender {
         ];
         let answer = self.ask(Method::PUT, &target, &headers, body).await?;
         if answer.status == StatusCode::RANGE_NOT_SATISFIABLE {
-            // What is there is not what was said: it is sent whole.
+            // The server has a different offset, so the upload starts over.
             self.ask(Method::DELETE, &location, &[], empty()).await?;
             return Err(CliError::new(format!("upload of {digest} has to restart")));
         }

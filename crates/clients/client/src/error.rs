@@ -10,7 +10,7 @@ pub(crate) const LOST: &str = "error during connect: ";
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct CliError {
-    /// The message for the user; empty where everything has been said.
+    /// The message for the user. Empty if it was already printed.
     pub message: String,
     pub code: u8,
     /// The HTTP status, where the daemon refused.
@@ -27,7 +27,7 @@ impl CliError {
         }
     }
 
-    /// Only an exit code: everything has been said.
+    /// Only an exit code, for an error that was already printed.
     pub fn silent(code: u8) -> Self {
         Self {
             message: String::new(),
@@ -49,7 +49,7 @@ impl CliError {
         }
     }
 
-    /// A flag's value that the flag does not take. `flags` is its name as help has it.
+    /// An invalid flag value. `flags` is the flag's name as the help shows it.
     pub fn bad_flag(value: &str, flags: &str, why: impl std::fmt::Display) -> Self {
         Self::new(format!(
             "invalid argument \"{value}\" for \"{flags}\" flag: {why}"
@@ -62,7 +62,7 @@ impl CliError {
         self.status.is_none() && self.code == 125 && self.message.starts_with("invalid argument \"")
     }
 
-    /// The message without the words that say that it is a daemon's.
+    /// The message without the prefix for daemon errors.
     pub fn reason(&self) -> &str {
         self.message
             .trim_start_matches("Error response from daemon: ")
@@ -89,7 +89,7 @@ impl From<std::io::Error> for CliError {
     }
 }
 
-/// What went wrong with a file, in the words of the system.
+/// The operating system's message for an I/O error.
 pub fn io_text(error: &std::io::Error) -> String {
     match error.kind() {
         std::io::ErrorKind::NotFound => "no such file or directory".to_owned(),

@@ -57,7 +57,7 @@ impl Client {
         Ok(HijackedConnection { reader, writer })
     }
 
-    /// POSTs and goes on in another protocol.
+    /// POSTs and upgrades the connection to another protocol.
     pub async fn upgrade(
         &self,
         path: &str,
@@ -79,7 +79,7 @@ impl Client {
 }
 
 impl HijackedConnection {
-    /// The outputs: frames, or with a terminal one stream as it comes.
+    /// The output: multiplexed frames, or one raw stream with a TTY.
     pub fn outputs(
         self,
         tty: bool,
@@ -108,7 +108,7 @@ fn outputs(
     )
 }
 
-/// Outputs out of bytes: 8-byte heads (stream, 0, 0, 0, length) unless it is a terminal's.
+/// Demultiplexes output. Frames have 8-byte headers (stream, 0, 0, 0, length), except with a TTY.
 pub fn frames(
     bytes: impl Stream<Item = Result<Bytes, CliError>> + Unpin,
     tty: bool,
@@ -141,7 +141,7 @@ pub fn frames(
     ))
 }
 
-/// Takes the first frame off the bytes that have come, once it is whole.
+/// Removes the first frame from the buffer, if it is complete.
 pub fn frame(kept: &mut BytesMut) -> Result<Option<OutputChunk>, CliError> {
     if kept.len() < 8 {
         return Ok(None);

@@ -1,5 +1,5 @@
-//! A client of the Engine API: plain requests, streams and hijacked connections, over unix sockets, TCP with
-//! or without TLS, and ssh. The command line and the dashboard ask daemons with it.
+//! A client of the Engine API: plain requests, streams and hijacked connections, over unix sockets, TCP with or without
+//! TLS, and ssh.
 
 mod body;
 mod client;

@@ -20,7 +20,7 @@ pub(super) struct SshAddress {
     user: Option<String>,
     host: String,
     port: Option<u16>,
-    /// Where the daemon listens there, if that is said.
+    /// The remote socket's path, if the URL has one.
     socket: Option<String>,
 }
 
@@ -109,9 +109,9 @@ fn unescaped(text: &str) -> String {
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
-/// The streams of a program. It ends when they are dropped.
+/// A child process's standard streams. Dropping them ends it.
 pub(super) struct Streams {
-    /// Until there is nothing more to write: the program sees the end only when it is closed.
+    /// Dropped on shutdown, so that the program reads EOF.
     stdin: Option<ChildStdin>,
     stdout: ChildStdout,
     end: Option<End>,

@@ -22,7 +22,7 @@ pub struct TlsFiles {
     pub key: PathBuf,
 }
 
-/// Whether a file can be read; else why not, in Docker's words.
+/// Checks that a file is readable, with Docker's error message.
 pub fn must_be_readable(path: &PathBuf) -> Result<(), CliError> {
     std::fs::read(path)
         .map(drop)
@@ -30,7 +30,7 @@ pub fn must_be_readable(path: &PathBuf) -> Result<(), CliError> {
 }
 
 impl TlsFiles {
-    /// What is wrong with files that are there, as Docker tells it.
+    /// Validates the files that exist, with Docker's error messages.
     pub(super) fn check(&self) -> Result<(), CliError> {
         if let Some(ca) = self.ca.as_ref().filter(|ca| ca.exists()) {
             let certs =
@@ -71,7 +71,7 @@ impl TlsFiles {
         Ok(())
     }
 
-    /// The configuration of a client that shows its certificate and trusts the server as the files say.
+    /// The TLS configuration with the client certificate and CAs from these files.
     pub fn config(&self) -> Result<rustls::ClientConfig, CliError> {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let builder = rustls::ClientConfig::builder_with_provider(provider.clone())

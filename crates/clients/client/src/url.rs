@@ -2,7 +2,7 @@
 
 use crate::error::CliError;
 
-/// Path and query with what needs it escaped.
+/// A path with a percent-encoded query.
 pub fn url(path: &str, query: &[(&str, &str)]) -> String {
     let query: Vec<_> = query
         .iter()
@@ -28,7 +28,7 @@ pub fn url_of(path: &str, query: &[(&str, String)]) -> String {
     }
 }
 
-/// The same for values of a query, where a plus is a space.
+/// Percent-encodes a query value, with `+` for a space.
 pub fn escape_query(text: &str) -> String {
     escape(text).replace("%20", "+")
 }

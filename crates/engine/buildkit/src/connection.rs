@@ -1,7 +1,6 @@
 //! gRPC over an existing, hijacked connection.
 //!
-//! Which side answers calls has nothing to do with which side connected: a daemon asks the client of a
-//! build for its files.
+//! The gRPC roles are independent of which side connected: the daemon calls the client for its files.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -18,9 +17,9 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::body::Body;
 use tonic::service::Routes;
 
-/// How much may be sent before the other side has read it: contexts are large, and come in one stream.
+/// The HTTP/2 flow control window. Build contexts are large, and use one stream.
 const WINDOW_BYTES: u32 = 4 << 20;
-/// How often the other side is asked whether it is there.
+/// The HTTP/2 keepalive interval.
 const PING_INTERVAL: Duration = Duration::from_secs(15);
 /// A client that packs a large folder on a busy machine may be slow to answer.
 const PING_TIMEOUT: Duration = Duration::from_secs(60);
@@ -28,7 +27,7 @@ const PING_TIMEOUT: Duration = Duration::from_secs(60);
 /// The largest message that is read.
 pub const MAX_MESSAGE_BYTES: usize = 16 << 20;
 
-/// Answers the calls that come by `io`, until its end.
+/// Serves calls on `io` until it closes.
 pub async fn serve<I>(io: I, routes: Routes) -> Result<(), hyper::Error>
 where
     I: AsyncRead + AsyncWrite + Send + Unpin + 'static,
@@ -50,7 +49,7 @@ pub struct Caller {
 }
 
 impl Caller {
-    /// Shakes hands with the server at the other side of `io`.
+    /// Performs the HTTP/2 client handshake on `io`.
     pub async fn connect<I>(io: I) -> Result<Self, hyper::Error>
     where
         I: AsyncRead + AsyncWrite + Send + Unpin + 'static,
@@ -67,7 +66,7 @@ impl Caller {
         let ended: DropGuard = closed.clone().drop_guard();
         tokio::spawn(async move {
             let _ended = ended;
-            // Calls under way get the error.
+            // Calls in flight get the error.
             let _ = connection.await;
         });
         Ok(Self { requests, closed })
@@ -83,7 +82,7 @@ impl Caller {
         self.closed.is_cancelled()
     }
 
-    /// The address of calls, which no server looks at.
+    /// A placeholder origin, which servers ignore.
     pub fn origin() -> http::Uri {
         http::Uri::from_static("http://localhost")
     }

@@ -3,18 +3,18 @@
 
 use prost::{Enumeration, Message};
 
-/// What is asked of a blob.
+/// A request for a blob's metadata.
 #[derive(Clone, PartialEq, Message)]
 pub struct InfoRequest {
     #[prost(string, tag = "1")]
     pub digest: String,
 }
 
-/// The blob is there.
+/// Confirms that the blob exists.
 #[derive(Clone, PartialEq, Message)]
 pub struct InfoResponse {}
 
-/// A part of a blob; all of it, if nothing is said.
+/// A request for a range of a blob; by default, all of it.
 #[derive(Clone, PartialEq, Message)]
 pub struct ReadRequest {
     #[prost(string, tag = "1")]
@@ -25,32 +25,31 @@ pub struct ReadRequest {
     pub size: i64,
 }
 
-/// A piece of a blob.
+/// A chunk of a blob.
 #[derive(Clone, PartialEq, Message)]
 pub struct ReadResponse {
     #[prost(int64, tag = "1")]
     pub offset: i64,
-    /// The bytes.
     #[prost(bytes = "vec", tag = "2")]
     pub data: Vec<u8>,
 }
 
-/// What a message of a write asks for.
+/// The action of a write request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Enumeration)]
 #[repr(i32)]
 pub enum Action {
     Stat = 0,
-    /// Takes bytes.
+    /// Writes data.
     Write = 1,
     Commit = 2,
 }
 
-/// A piece of a blob that is written.
+/// A chunk of a blob to write.
 #[derive(Clone, PartialEq, Message)]
 pub struct WriteRequest {
     #[prost(enumeration = "Action", tag = "1")]
     pub action: i32,
-    /// Names the write.
+    /// Identifies the upload.
     #[prost(string, tag = "2")]
     pub reference: String,
     /// The length of the blob.
@@ -60,7 +59,6 @@ pub struct WriteRequest {
     pub expected: String,
     #[prost(int64, tag = "5")]
     pub offset: i64,
-    /// The bytes.
     #[prost(bytes = "vec", tag = "6")]
     pub data: Vec<u8>,
 }

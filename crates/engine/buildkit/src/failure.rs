@@ -1,6 +1,6 @@
-//! Errors as BuildKit's clients show them: with the lines of the Dockerfile that are to blame.
+//! Errors as BuildKit's clients show them, with their Dockerfile lines.
 //!
-//! A status of gRPC has its details in `google.rpc.Status`; BuildKit has them as JSON in it.
+//! BuildKit encodes them as JSON in the details of `google.rpc.Status`.
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use prost::Message as _;
@@ -10,7 +10,7 @@ use tonic::{Code, Status};
 
 use crate::rpc;
 
-/// What every detail's type begins with.
+/// The prefix of each detail's type URL.
 const TYPES: &str = "github.com/moby/buildkit/errdefs.";
 
 /// Lines of a file that an error is about.
@@ -23,7 +23,7 @@ pub struct Source {
 }
 
 impl Source {
-    /// The lines with some around them, as BuildKit's clients draw them.
+    /// The lines with context, as BuildKit's clients print them.
     pub fn excerpt(&self) -> String {
         let text = String::from_utf8_lossy(&self.text);
         skep_dockerfile::excerpt(&self.file, &text, self.lines)
@@ -86,7 +86,7 @@ pub fn from_message(status: &rpc::Status) -> Status {
     )
 }
 
-/// The sources that a status has.
+/// The source locations in a status.
 pub fn sources(status: &Status) -> Vec<Source> {
     let read = |json: Vec<u8>| {
         let value: Value = serde_json::from_slice(&json).ok()?;

@@ -1,10 +1,10 @@
-//! BuildKit's protocol, as clients of image builds and the daemon both speak it.
+//! BuildKit's protocol, for both build clients and the daemon.
 //!
-//! A client opens two connections: over one it asks for a build ([`control`], [`gateway`]), over the
-//! other it answers for its files, secrets and credentials ([`session`]).
+//! A client opens two connections: one to request a build ([`control`], [`gateway`]), and one to serve its files,
+//! secrets and credentials ([`session`]).
 //!
 //! - [`connection`]: gRPC over an existing connection.
-//! - [`contents`]: folders of a client that are caches.
+//! - [`contents`]: a client's cache directories.
 //! - [`files`]: syncs a folder with the peer's.
 //! - [`failure`]: errors that name the lines of a Dockerfile.
 //! - [`results`]: what a build sends to its client.

@@ -2,22 +2,22 @@
 
 /// Header with the id of the session that a connection belongs to.
 pub const SESSION_ID: &str = "x-docker-expose-session-uuid";
-/// Header with a name for it.
+/// Header with the session's name.
 pub const SESSION_NAME: &str = "x-docker-expose-session-name";
-/// Headers with the calls that the client answers: `/package.Service/Method`.
+/// Headers with the methods that the client serves: `/package.Service/Method`.
 pub const SESSION_METHOD: &str = "x-docker-expose-session-grpc-method";
-/// Header with what stays the same from one build of a folder to the next.
+/// Header with a key that is stable across builds of a folder.
 pub const SHARED_KEY: &str = "x-docker-expose-session-sharedkey";
 
 /// Metadata of a call to the gateway: which build it is for.
 pub const BUILD_ID: &str = "buildkit-controlapi-buildid";
-/// Metadata of what is sent to a client: the place of the export in the list.
+/// Metadata of an export to a client: its index.
 pub const EXPORT_ID: &str = "buildkit-attachable-exporter-id";
 /// Metadata of a connection to an SSH agent: its id.
 pub const SSH_ID: &str = "buildkit.ssh.id";
 /// Metadata of an upload: the path in its URL.
 pub const UPLOAD_PATH: &str = "urlpath";
-/// What the URL of a context begins with that the client uploads.
+/// The URL prefix of a context that the client uploads.
 pub const UPLOAD_URL: &str = "http://buildkit-session/";
 
 /// Metadata of a request for files: the folder's name.
@@ -29,7 +29,7 @@ pub const FOLLOW: &str = "followpaths";
 /// The front end that builds Dockerfiles.
 pub const DOCKERFILE: &str = "dockerfile.v0";
 
-/// The path of the call that brings files of a client.
+/// The path of the call that fetches a client's files.
 pub const FILE_SYNC: &str = "/moby.filesync.v1.FileSync/DiffCopy";
 /// The path of the call that sends results to a client.
 pub const FILE_SEND: &str = "/moby.filesync.v1.FileSend/DiffCopy";
@@ -44,15 +44,15 @@ pub const UPLOAD: &str = "/moby.upload.v1.Upload/Pull";
 
 /// Metadata of a call for a blob: the name of the folder.
 pub const STORE_ID: &str = "buildkit-attachable-store-id";
-/// The path of the call that asks whether a blob is there.
+/// The path of the call that checks whether a blob exists.
 pub const CONTENT_INFO: &str = "/containerd.services.content.v1.Content/Info";
 /// The path of the call that reads one.
 pub const READ_CONTENT: &str = "/containerd.services.content.v1.Content/Read";
 /// The path of the call that writes one.
 pub const WRITE_CONTENT: &str = "/containerd.services.content.v1.Content/Write";
 
-/// The values of a header of gRPC, which is ASCII: others are escaped as in a URL's query, and a second
-/// header, with `-encoded` after its name, says so.
+/// Encodes gRPC header values, which must be ASCII. Others are percent-encoded, which a second header with the suffix
+/// `-encoded` indicates.
 pub fn encode(values: &[String]) -> (Vec<String>, bool) {
     let is_plain = |value: &String| value.bytes().all(|byte| (b' '..0x7f).contains(&byte));
     if values.iter().all(is_plain) {
@@ -75,7 +75,7 @@ fn escape(value: &str) -> String {
     text
 }
 
-/// The value that was escaped so.
+/// Reverses [`encode`].
 pub fn decode(value: &str) -> String {
     let bytes = value.as_bytes();
     let mut text = Vec::with_capacity(bytes.len());

@@ -1,7 +1,6 @@
-//! What a build sends to its client: the service `FileSend`, at the client.
+//! The client's `FileSend` service, which receives build results.
 //!
-//! One path takes two kinds of messages: pieces of a file, or the packets by which a folder travels. Which of
-//! them come is known by the number of the export.
+//! One method carries either chunks of a file or packets of a folder transfer. The export's index determines which.
 
 use std::convert::Infallible;
 use std::future::Future;
@@ -29,9 +28,9 @@ use crate::{connection, names, session};
 /// Where the result of an export goes.
 #[derive(Debug, Clone)]
 pub enum Target {
-    /// A folder, which keeps what else is in it.
+    /// A folder, whose other content is kept.
     Folder(PathBuf),
-    /// A file, which takes its name when it is whole.
+    /// A file, which is renamed into place when complete.
     File(PathBuf),
     /// Standard output.
     Stdout,
@@ -42,7 +41,7 @@ pub enum Target {
 pub struct Results(Arc<Vec<Option<Target>>>);
 
 impl Results {
-    /// Takes what is sent to these targets.
+    /// Receives exports into these targets.
     pub fn new(targets: Vec<Option<Target>>) -> Self {
         Self(Arc::new(targets))
     }
@@ -94,7 +93,7 @@ async fn write(
     to.shutdown().await.map_err(io)
 }
 
-/// The answers go back while the folder comes.
+/// Replies are streamed while the folder is received.
 async fn folder(path: PathBuf, messages: Streaming<Bytes>) -> Answer {
     tokio::fs::create_dir_all(&path).await.map_err(io)?;
     let packets = messages.map(|message| {
@@ -157,7 +156,7 @@ impl StreamingService<Bytes> for Method {
     }
 }
 
-/// Messages as they come: their kind is known later.
+/// Passes messages through undecoded, because their type is known only later.
 #[derive(Debug, Clone, Copy, Default)]
 struct Raw;
 

@@ -10,14 +10,14 @@ pub enum ArgumentForm {
 }
 
 impl ArgumentForm {
-    /// Reads either form. A JSON list of anything else than texts is refused.
+    /// Parses either form. A JSON list may contain only strings.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let text = text.trim();
         if !text.starts_with('[') {
             return Ok(Self::Shell(text.to_owned()));
         }
         match serde_json::from_str::<Vec<serde_json::Value>>(text) {
-            // A shell knows brackets too.
+            // A shell command may start with a bracket too.
             Err(_) => Ok(Self::Shell(text.to_owned())),
             Ok(values) => {
                 let text = |value: serde_json::Value| match value {

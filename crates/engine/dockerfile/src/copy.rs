@@ -4,10 +4,10 @@ use crate::arguments::ArgumentForm;
 use crate::flags::Flags;
 use crate::here_documents::HereDocument;
 
-/// What is copied, from where, and how. Variables are as written.
+/// The sources, destination and flags, with variables unexpanded.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Copy {
-    /// Whether it is `ADD`, which also takes addresses and unpacks archives.
+    /// Whether it is `ADD`, which also accepts URLs and unpacks archives.
     pub is_add: bool,
     /// A stage, an image or a named context; empty for the build context.
     pub from: String,
@@ -17,9 +17,9 @@ pub struct Copy {
     pub chmod: String,
     /// The layer does not depend on those below.
     pub is_link: bool,
-    /// The directories above the sources come along.
+    /// Preserves the sources' parent directories.
     pub has_parents: bool,
-    /// Patterns of what is left out.
+    /// The patterns of `--exclude`.
     pub excludes: Vec<String>,
     /// The digest that a download must have.
     pub checksum: String,
@@ -27,9 +27,9 @@ pub struct Copy {
     pub keeps_git_dir: Option<bool>,
     /// Whether archives are unpacked, if the flag is given.
     pub unpacks: Option<bool>,
-    /// Paths, patterns and addresses; here-documents are not among them.
+    /// Paths, patterns and URLs, without here-documents.
     pub sources: Vec<String>,
-    /// Files that are written here.
+    /// Inline files.
     pub documents: Vec<HereDocument>,
     pub target: String,
 }

@@ -70,7 +70,7 @@ fn directive(line: &str) -> Option<(String, &str)> {
 /// Refuses any front end but `docker/dockerfile:1`, which is built in.
 ///
 /// # Errors
-/// Its name.
+/// The front end is not supported.
 pub fn check_syntax(name: &str) -> Result<(), String> {
     let image = name.split_whitespace().next().unwrap_or_default();
     let path = image.strip_prefix("docker.io/").unwrap_or(image);

@@ -7,7 +7,7 @@ use crate::line_range::LineRange;
 /// How many lines are shown around the marked ones.
 const LINES_AROUND: usize = 4;
 
-/// The lines of `range`, marked, with some around them.
+/// The lines of `range`, marked, with context.
 #[must_use]
 pub fn excerpt(file: &str, text: &str, range: LineRange) -> String {
     let lines: Vec<&str> = text.lines().collect();

@@ -51,7 +51,7 @@ impl Flags {
         }
     }
 
-    /// Whether a switch is on; nothing where it was not given.
+    /// The value of a boolean flag, if it was given.
     pub fn switch(&mut self, name: &'static str) -> Result<Option<bool>, String> {
         self.known.push(name);
         let Some(at) = self.given.iter().position(|(given, _)| given == name) else {

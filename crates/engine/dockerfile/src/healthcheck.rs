@@ -5,7 +5,7 @@ use skep_objects::go_duration;
 
 use crate::flags::Flags;
 
-/// Flags that are lengths of time, and their names in an image's configuration.
+/// Duration flags, and their names in an image's configuration.
 const TIMES: [(&str, &str); 4] = [
     ("interval", "Interval"),
     ("timeout", "Timeout"),
@@ -33,7 +33,7 @@ pub(crate) fn parse(text: &str, escape: char) -> Result<Value, String> {
     let mut check = Map::new();
     for (flag, field, value) in times {
         match nanos(flag, &value?)? {
-            // The engine's default, as if nothing was said.
+            // Zero selects the engine's default.
             0 => {}
             nanos => drop(check.insert(field.to_owned(), nanos.into())),
         }

@@ -5,7 +5,7 @@ use crate::variables::words;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct HereDocument {
-    /// The word that ends it, which is the file's name in `COPY`.
+    /// The delimiter, which is also the file's name in `COPY`.
     pub name: String,
     pub text: String,
     /// Whether variables in it are replaced: they are unless its name has quotes.
@@ -36,7 +36,7 @@ pub(crate) fn documents_of(line: &str, escape: char) -> Vec<HereDocument> {
 }
 
 impl HereDocument {
-    /// The document that a word begins: a number may precede the sign, for the shell.
+    /// The here-document that a word opens. A file descriptor may precede `<<`.
     #[must_use]
     pub fn parse(word: &str) -> Option<Self> {
         let operator = word.trim_start_matches(|letter: char| letter.is_ascii_digit());
@@ -58,7 +58,7 @@ impl HereDocument {
         })
     }
 
-    /// Adds a line; tells whether it was the end of the document.
+    /// Adds a line. Returns whether it was the delimiter.
     pub(crate) fn push_line(&mut self, line: &str) -> bool {
         let end = line.trim_end_matches(['\n', '\r']);
         let end = match self.strips_tabs {

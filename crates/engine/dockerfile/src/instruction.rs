@@ -15,7 +15,7 @@ use crate::parse_error::ParseError;
 use crate::suggest::suggestion;
 use crate::variables::{Variable, parse_variables, words};
 
-/// Every word that begins an instruction.
+/// The instruction keywords.
 const NAMES: [&str; 18] = [
     "ADD",
     "ARG",
@@ -41,7 +41,7 @@ const NAMES: [&str; 18] = [
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Instruction {
     pub kind: InstructionKind,
-    /// As one line, with its word in capitals.
+    /// As one line, with the keyword in upper case.
     pub text: String,
     pub lines: LineRange,
 }
@@ -73,7 +73,7 @@ pub struct Run {
     pub mounts: Vec<String>,
     /// `--network`.
     pub network: NetworkMode,
-    /// Whether it has all rights: `--security=insecure`.
+    /// Whether it is privileged: `--security=insecure`.
     pub is_insecure: bool,
     pub documents: Vec<HereDocument>,
 }
@@ -214,7 +214,7 @@ fn build_arguments(text: &str, escape: char) -> Result<Vec<(String, Option<Strin
     words(text, escape).into_iter().map(argument).collect()
 }
 
-/// An instruction for builds that are based on the image, with its here-documents.
+/// An `ONBUILD` trigger, with its here-documents.
 fn trigger(text: &str, documents: &[HereDocument]) -> Result<String, String> {
     let word = text.split_whitespace().next().unwrap_or_default();
     match word.to_ascii_uppercase().as_str() {

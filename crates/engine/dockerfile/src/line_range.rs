@@ -17,7 +17,7 @@ impl LineRange {
         }
     }
 
-    /// Whether it means any line.
+    /// Whether the range refers to any line.
     #[must_use]
     pub fn is_some(self) -> bool {
         self.first > 0

@@ -17,7 +17,7 @@ pub(crate) struct Line {
 }
 
 impl Line {
-    /// The word that names the instruction, and its arguments.
+    /// The instruction's keyword and arguments.
     pub fn split(&self) -> (&str, &str) {
         let text = self.text.trim();
         let (word, arguments) = text.split_once(char::is_whitespace).unwrap_or((text, ""));
@@ -28,7 +28,7 @@ impl Line {
 /// Every instruction as it was written, but on one line and without its here-documents.
 ///
 /// # Errors
-/// A here-document without an end.
+/// An unterminated here-document.
 pub fn written_lines(text: &str, escape: char) -> Result<Vec<String>, ParseError> {
     let lines = read(text, escape)?.into_iter();
     Ok(lines.map(|line| line.text.trim().to_owned()).collect())
@@ -94,12 +94,12 @@ fn is_blank_or_comment(line: &str) -> bool {
     line.is_empty() || line.starts_with('#')
 }
 
-/// The line without its end, and whether the next belongs to it.
+/// The line without its continuation character, and whether it had one.
 fn continued(line: &str, escape: char) -> (&str, bool) {
     let line = line.trim_end_matches(['\n', '\r']);
     let cut = line.trim_end_matches([' ', '\t']);
     match cut.strip_suffix(escape) {
-        // An escaped letter is not a continuation.
+        // A doubled escape character is not a continuation.
         Some(joined) if !joined.ends_with(escape) => (joined, true),
         _ => (line, false),
     }

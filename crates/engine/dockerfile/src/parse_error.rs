@@ -1,4 +1,4 @@
-//! What is wrong with a Dockerfile, and in which lines.
+//! Dockerfile syntax errors, with their lines.
 
 use crate::line_range::LineRange;
 

@@ -17,7 +17,7 @@ struct Pattern {
     is_exception: bool,
     /// The text up to the first wildcard.
     prefix: String,
-    /// None if the prefix is all.
+    /// None if the pattern has no wildcard.
     whole: Option<GoPattern>,
 }
 
@@ -48,10 +48,10 @@ pub fn read_ignore_file(text: &str) -> Vec<String> {
 }
 
 impl Patterns {
-    /// Reads patterns. Empty ones mean nothing.
+    /// Parses patterns, ignoring empty ones.
     ///
     /// # Errors
-    /// A class without an end, a backslash before nothing, or a `!` alone.
+    /// An unclosed character class, a trailing backslash, or a lone `!`.
     pub fn parse<S: AsRef<str>>(patterns: &[S]) -> Result<Self, PatternError> {
         let texts = patterns.iter().map(|text| text.as_ref().trim());
         let texts = texts.filter(|text| !text.is_empty());
@@ -79,7 +79,7 @@ impl Patterns {
         self.0.is_empty()
     }
 
-    /// Whether `path` matches, in a folder for which `parent` was the answer.
+    /// Whether `path` matches, given the result `parent` for its folder.
     #[must_use]
     pub fn matches(&self, path: &str, parent: &FolderMatches) -> (bool, FolderMatches) {
         let mut all = Vec::with_capacity(self.0.len());
@@ -97,7 +97,7 @@ impl Patterns {
         (is_matched, FolderMatches(all))
     }
 
-    /// Whether `path` matches, of whose folders nothing is known.
+    /// Whether `path` matches, without earlier results for its ancestors.
     #[must_use]
     pub fn matches_path(&self, path: &str) -> bool {
         let ends = path.match_indices('/').map(|(end, _)| end);

@@ -3,10 +3,10 @@
 /// `80`, `53/udp` or `8000-8010` as an image's configuration has them.
 ///
 /// # Errors
-/// What names no ports.
+/// The text is not a valid port or range.
 pub fn ports(text: &str) -> Result<Vec<String>, String> {
     let (range, protocol) = text.split_once('/').unwrap_or((text, "tcp"));
-    // Ports of the host say nothing of an image.
+    // Host ports do not apply to an image.
     let range = range.rsplit(':').next().unwrap_or(range);
     let (first, last) = range.split_once('-').unwrap_or((range, range));
     let protocol = protocol.to_lowercase();

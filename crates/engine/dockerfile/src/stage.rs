@@ -7,9 +7,9 @@ use crate::lines::Line;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Stage {
-    /// An image, a stage before, or `scratch`. Variables are as written.
+    /// An image, an earlier stage, or `scratch`. Variables are unexpanded.
     pub base: String,
-    /// `AS name`, in small letters; may be empty.
+    /// `AS name`, in lower case; may be empty.
     pub name: String,
     /// `--platform`.
     pub platform: String,

@@ -1,6 +1,6 @@
 //! Suggests corrections for misspelled words.
 
-/// Words that differ by more letters are not taken for mistakes.
+/// The largest edit distance that counts as a typo.
 const MAX_DISTANCE: usize = 2;
 
 /// ` (did you mean RUN?)`, or nothing.
@@ -15,7 +15,7 @@ pub fn suggestion<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> S
     }
 }
 
-/// The known name that is closest to an unknown one. Case counts, as BuildKit has it for variables.
+/// The known name that is closest to an unknown one. Case-sensitive, as BuildKit is for variables.
 #[must_use]
 pub fn closest<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let near = known
@@ -25,7 +25,7 @@ pub fn closest<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Opti
     near.min_by_key(|(far, _)| *far).map(|(_, other)| other)
 }
 
-/// How many letters must be put in, taken out or changed.
+/// The Levenshtein distance.
 fn distance(word: &str, other: &str) -> usize {
     let other: Vec<char> = other.chars().collect();
     let mut row: Vec<usize> = (0..=other.len()).collect();

@@ -1,4 +1,4 @@
-//! Files as users save them: byte order marks, UTF-16, old encodings.
+//! Decodes text files: byte order marks, UTF-16, Latin-1.
 
 /// The text of a file. Invalid UTF-8 is decoded as Latin-1, in which every byte is a character.
 #[must_use]

@@ -103,7 +103,7 @@ impl SwarmHosts {
         String::from_utf8_lossy(&[said.stdout, said.stderr].concat()).into_owned()
     }
 
-    /// Runs Docker's command line on the first host with something to read.
+    /// Runs Docker's command line on the first host, with `input` on stdin.
     pub fn fed(&self, words: &[&str], input: &[u8]) {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), input).unwrap();

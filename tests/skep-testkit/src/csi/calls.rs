@@ -1,4 +1,4 @@
-//! What the driver does: identity and controller service.
+//! The driver's identity and controller services.
 
 use http::{Request, Response};
 use hyper::body::Incoming;
@@ -10,7 +10,7 @@ use super::server::{NodeDriver, answer};
 use super::snapshots::copy_files;
 use super::{DRIVER, State, Volume};
 
-/// Hands the request from method to method, until one is meant.
+/// Dispatches the request to the method that matches its path.
 macro_rules! route {
     ($driver:ident, $request:ident, $($method:ident)*) => {{
         let mut request = $request;
@@ -51,7 +51,7 @@ impl NodeDriver {
             node_info node_can stage publish expand_mounted unpublish unstage)
     }
 
-    /// Notes a call, and does something with the volume that it is about.
+    /// Records a call, and runs `act` on its volume.
     pub(super) fn with<T>(
         &self,
         call: &str,
@@ -193,7 +193,7 @@ impl NodeDriver {
 
     fn delete(&self, asked: csi::DeleteVolumeRequest) -> Result<csi::Done, Status> {
         let id = asked.volume_id;
-        // One that is gone may be deleted again.
+        // Deletion is idempotent.
         if !self.shared.state.lock().volumes.contains_key(&id) {
             return Ok(csi::Done {});
         }

@@ -1,5 +1,5 @@
-//! A storage system with a driver for each host (CSI). Its volumes are folders. It notes every call, and each one that the
-//! specification forbids: a volume on two nodes that is for one, a node that mounts what it has not got, and so on.
+//! A fake storage system with a CSI driver for each host. Its volumes are folders. It records all calls, and violations
+//! of the specification, such as attaching a single-node volume twice or staging an unattached one.
 
 mod calls;
 mod node;
@@ -14,7 +14,7 @@ use anyhow::Result;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::runtime::Runtime;
 
-/// The name by which the drivers introduce themselves.
+/// The name in `GetPluginInfo`.
 pub const DRIVER: &str = "folders.test.skep";
 
 /// The storage system. Its drivers listen for as long as it exists.
@@ -34,19 +34,18 @@ pub(crate) struct Shared {
 #[derive(Debug, Default)]
 pub(crate) struct State {
     volumes: BTreeMap<String, Volume>,
-    /// How many volumes were ever made.
+    /// The number of volumes created so far.
     made: usize,
-    /// Their ids, which are the names of their folders.
-    /// By id, with their node if the storage is local.
+    /// By id, which is also the folder's name, with their node if the storage is local.
     snapshots: BTreeMap<String, Option<String>>,
     /// The drivers mount volumes in one step.
     has_no_staging: bool,
     traits: Traits,
-    /// The method whose next call is done and never answered.
+    /// The method whose next call is executed but never answered.
     withheld: Option<String>,
     /// Every call, as `node1 NodeStageVolume vol-1`.
     calls: Vec<String>,
-    /// Calls that should not have been made.
+    /// Violations of the specification.
     faults: Vec<String>,
 }
 
@@ -60,7 +59,7 @@ pub struct Traits {
     pub fails_to_expand_on_node: bool,
 }
 
-/// A volume, and what each node has of it.
+/// A volume, and its state on each node.
 #[derive(Debug, Default)]
 pub(crate) struct Volume {
     name: String,
@@ -92,7 +91,7 @@ impl Storage {
         })
     }
 
-    /// Has a driver for the host that it calls `node` listen at a socket, in the place of an earlier one.
+    /// Starts the driver of `node` on a socket, replacing any existing socket.
     pub fn listen(&self, node: &str, socket: &Path) -> Result<()> {
         if let Some(folder) = socket.parent() {
             std::fs::create_dir_all(folder)?;
@@ -135,22 +134,22 @@ impl Storage {
         Some(self.shared.folder.join(id))
     }
 
-    /// The calls since the last time that this was asked.
+    /// Returns and clears the recorded calls.
     pub fn take_calls(&self) -> Vec<String> {
         std::mem::take(&mut self.state().calls)
     }
 
-    /// Has the next call of a method done, and never answered.
+    /// The next call of `method` is executed but never answered.
     pub fn withhold(&self, method: &str) {
         self.state().withheld = Some(method.to_owned());
     }
 
-    /// Whether that call has come.
+    /// Whether the withheld call has arrived.
     pub fn has_withheld(&self) -> bool {
         self.state().withheld.is_none()
     }
 
-    /// Makes its drivers such that mount in one step. None may listen yet.
+    /// Disables the staging capability. Call it before [`Self::listen`].
     pub fn do_without_staging(&self) {
         self.state().has_no_staging = true;
     }
@@ -169,7 +168,7 @@ impl Storage {
         self.state().faults.clone()
     }
 
-    /// A host is gone with all that it had mounted.
+    /// Simulates a host that has lost all its mounts.
     pub fn forget_mounts(&self, node: &str) {
         for volume in self.state().volumes.values_mut() {
             volume.staged.remove(node);

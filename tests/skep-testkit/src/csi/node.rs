@@ -1,4 +1,4 @@
-//! What the driver does on its host: it binds a volume's folder to where it is wanted.
+//! The driver's node service, which bind-mounts a volume's folder at the target path.
 
 use std::path::Path;
 
@@ -17,13 +17,13 @@ fn bind(source: &Path, target: &Path) -> Result<(), Status> {
     bound.map_err(|error| Status::internal(format!("bind {}: {error}", target.display())))
 }
 
-/// A block device behind which there is nothing: its number is one of those for experiments.
+/// Creates a dummy block device. Major number 240 is reserved for experimental use.
 fn make_device(target: &Path) -> Result<(), Status> {
     let made = mknod(target, SFlag::S_IFBLK, Mode::S_IRWXU, makedev(240, 0));
     made.map_err(|error| Status::internal(format!("make {}: {error}", target.display())))
 }
 
-/// Removes a mount and its folder, or a device, if they are there.
+/// Removes a mount and its folder, or a device, if they exist.
 fn unbind(target: &str) -> Result<(), Status> {
     while umount2(target, MntFlags::UMOUNT_NOFOLLOW).is_ok() {}
     match std::fs::remove_file(target).or_else(|_| std::fs::remove_dir(target)) {

@@ -1,4 +1,4 @@
-//! gRPC over a unix socket, without code made of `.proto` files: requests find their method by their type.
+//! A gRPC server on a unix socket, without generated services: methods are selected by their request type.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -46,7 +46,7 @@ pub(super) async fn serve(listener: UnixListener, driver: NodeDriver) {
     }
 }
 
-/// Answers if the request is the call of type `Q`; hands it back if it is another one.
+/// Handles the request if it is of type `Q`. Otherwise returns it.
 pub(super) async fn answer<Q>(
     request: Request<Incoming>,
     method: impl FnOnce(Q) -> Result<Q::Answer, Status> + Send + 'static,

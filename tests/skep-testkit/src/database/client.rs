@@ -1,4 +1,4 @@
-//! As much of PostgreSQL's protocol as it takes to ask a server that trusts everybody.
+//! A minimal PostgreSQL client, for a server with `trust` authentication.
 
 use std::io::{BufReader, Read as _, Write as _};
 use std::net::{Ipv4Addr, TcpStream};

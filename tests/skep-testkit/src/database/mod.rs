@@ -1,6 +1,6 @@
-//! Debian's PostgreSQL as a service with a volume, and what can happen to it.
+//! Debian's PostgreSQL as a service with a volume, and checks of its data after failures.
 //!
-//! Its container has the programs of this machine, for reading: an image of them would take longer to make than a test.
+//! The container mounts this machine's programs read-only, because building an image would take longer than a test.
 
 mod client;
 mod writers;
@@ -23,8 +23,8 @@ pub const VOLUME: &str = "shop_pgdata";
 pub const PORT: u16 = 5432;
 pub const IMAGE: &str = "postgres:lab";
 
-/// Makes the database where the volume is empty, as the image `postgres` does. A volume at `/wal` gets its log.
-/// With `SUBFOLDER`, the database is in that folder of the volume.
+/// Initialises the database if the volume is empty, as the image `postgres` does. A volume at `/wal` gets the WAL. With
+/// `SUBFOLDER`, the database is in that folder of the volume.
 const START: &str = r#"#!/bin/sh
 data=/data${SUBFOLDER:+/$SUBFOLDER}
 export PATH="$BIN:/usr/bin:/bin" PGDATA=$data/pg
@@ -51,19 +51,19 @@ pub fn programs() -> Result<PathBuf> {
     found.context("install Debian's package postgresql (cargo xtask test does)")
 }
 
-/// What a container needs of this machine, as `SOURCE:TARGET:ro`.
+/// The container's bind mounts, as `SOURCE:TARGET:ro`.
 pub fn binds() -> Vec<String> {
     let there = ["/usr", "/lib", "/lib64"].into_iter();
     let there = there.filter(|path| Path::new(path).exists());
     there.map(|path| format!("{path}:{path}:ro")).collect()
 }
 
-/// Gives each host the image.
+/// Imports the image on every host.
 pub fn import(cluster: &Cluster) -> Result<()> {
     cluster.hosts.iter().try_for_each(import_on)
 }
 
-/// Gives one host the image.
+/// Imports the image on one host.
 pub fn import_on(host: &Host) -> Result<()> {
     let archive = images::scripts(&[("start", START)])?;
     let folder = format!("ENV BIN={}", programs()?.display());
@@ -82,12 +82,12 @@ pub fn import_on(host: &Host) -> Result<()> {
     Ok(())
 }
 
-/// Deploys the stack `shop` with Docker's command line. `volume` is what the file says of the volume.
+/// Deploys the stack `shop` with Docker's command line. `volume` is the volume's definition in the stack file.
 pub fn deploy(manager: &Host, volume: &str, constraint: &str) {
     deploy_with(manager, &["pgdata:/data"], volume, constraint);
 }
 
-/// The same with these mounts of volumes, as `NAME:PATH`.
+/// Like [`deploy`], with these volume mounts, as `NAME:PATH`.
 pub fn deploy_with(manager: &Host, mounts: &[&str], volume: &str, constraint: &str) {
     let names = mounts.iter().filter_map(|mount| mount.split_once(':'));
     let volumes: Vec<String> = names.map(|(name, _)| format!("{name}: {volume}")).collect();
@@ -122,7 +122,7 @@ fn enter(namespace: &Path) -> Result<()> {
     )?)
 }
 
-/// Asks the database that a host publishes. Gives the first column of each row.
+/// Queries the database that a host publishes. Returns the first column of each row.
 pub fn query(host: &Host, sql: &str) -> Result<Vec<String>> {
     query_at(host, PORT, sql)
 }
@@ -162,7 +162,7 @@ pub fn status(manager: &Host, volume: &str) -> Value {
     answer.map_or(Value::Null, |answer| answer.json()["Status"].clone())
 }
 
-/// The index of the first host whose part of a volume is in this state, and what is said of it.
+/// The host index and status of the first replica in this state.
 pub fn copy_in(cluster: &Lab, status: &Value, state: &str) -> Result<(usize, Value), String> {
     let mut copies = status["Copies"].as_array().into_iter().flatten();
     let copy = copies.find(|copy| copy["State"] == state);
@@ -174,7 +174,7 @@ pub fn copy_in(cluster: &Lab, status: &Value, state: &str) -> Result<(usize, Val
     Ok((index.ok_or("an unknown host")?, copy.clone()))
 }
 
-/// Waits for a row that was sent after a time, to another host than `but`.
+/// Waits for a row that was sent after `time`, to a host other than `but`.
 pub fn row_after(writers: &Writers, time: SystemTime, but: Option<usize>) -> Row {
     eventually("the database takes a row", || {
         let mut rows = writers.rows().into_iter();
@@ -183,7 +183,7 @@ pub fn row_after(writers: &Writers, time: SystemTime, but: Option<usize>) -> Row
     })
 }
 
-/// Waits until the standby has rows of the database's present run. Gives the index of the primary's host.
+/// Waits until the standby has rows of the database's current run. Returns the index of the primary's host.
 pub fn await_standby(cluster: &Cluster, writers: &Writers) -> usize {
     row_after(writers, SystemTime::now(), None);
     let mut first = None;
@@ -196,7 +196,7 @@ pub fn await_standby(cluster: &Cluster, writers: &Writers) -> usize {
     })
 }
 
-/// The time and the rows that a failover has cost.
+/// The data loss of a failover.
 #[derive(Debug)]
 pub struct Loss {
     /// The first row that the next database has acknowledged.
@@ -209,8 +209,8 @@ pub struct Loss {
     pub lost: BTreeSet<u64>,
 }
 
-/// Waits for the database after its host has failed at a time. An error if it is corrupt, or lacks a row that was
-/// acknowledged before the snapshot time of its replica and is not among those `lost` before.
+/// Waits for the database after its host has failed at `time`. Fails if it is corrupt, or lacks a row that was
+/// acknowledged before its replica's snapshot time and is not already in `lost`.
 pub fn await_failover(
     cluster: &Cluster,
     writers: &Writers,
@@ -255,7 +255,7 @@ pub fn await_failover(
     })
 }
 
-/// An error unless the database on a host is whole, and has every acknowledged row but those `lost`.
+/// Checks that the database on a host is intact, and has every acknowledged row except those in `lost`.
 pub fn check_nothing_lost(host: &Host, writers: &Writers, lost: &BTreeSet<u64>) -> Result<()> {
     let acknowledged = writers.rows();
     let there = checked_rows_at(host, writers.port())?;

@@ -1,4 +1,4 @@
-//! A client on each host that writes rows whenever a database answers there, also while the host is cut off.
+//! A client on each host that inserts rows whenever a database runs there, also during a network partition.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,13 +21,13 @@ pub struct Row {
     pub id: u64,
     /// The index of the host.
     pub host: usize,
-    /// Tells one run of the database from another.
+    /// The server's start time, which identifies one run of the database.
     run: Arc<str>,
     pub sent: SystemTime,
     pub acknowledged: SystemTime,
 }
 
-/// They end when this is dropped.
+/// The writer threads, which stop on drop.
 #[derive(Debug)]
 pub struct Writers(Arc<Shared>);
 
@@ -58,7 +58,7 @@ impl Writers {
             std::thread::spawn(move || {
                 enter(&namespace).expect("the host has a network");
                 while !shared.stop.load(Ordering::Relaxed) {
-                    // No database is there, or it has ended.
+                    // Fails while no database runs on this host.
                     let _ = Client::connect(address, port)
                         .and_then(|client| shared.write(client, index));
                     std::thread::sleep(pause);
@@ -77,7 +77,7 @@ impl Writers {
         row_after(self, SystemTime::now(), None).host
     }
 
-    /// Runs `action` while the database takes rows, and waits for its next run. Returns the index of that run's host.
+    /// Runs `action` while the database accepts writes, and waits for its next run. Returns that run's host index.
     pub fn await_restart(&self, action: impl FnOnce()) -> usize {
         let before = row_after(self, SystemTime::now(), None);
         action();
@@ -96,7 +96,7 @@ impl Writers {
 
     /// Whether two runs of the database have acknowledged rows at the same time.
     pub fn saw_two_at_once(&self) -> bool {
-        // From its first acknowledgement to the last request that it acknowledged, a run surely took rows.
+        // A run was writable at least from its first acknowledgement until its last acknowledged request was sent.
         let mut runs = BTreeMap::new();
         for row in self.rows() {
             runs.entry(row.run)

@@ -1,5 +1,4 @@
-//! What is sent of a folder, entry by entry in the order that the receiver relies on: names by their
-//! bytes, and what is in a folder right after it.
+//! Walks a folder in the order that the receiver relies on: depth-first, with names sorted bytewise.
 
 use std::collections::HashMap;
 use std::ffi::OsStr;
@@ -22,7 +21,7 @@ pub struct Folder {
     has_owners: bool,
 }
 
-/// A folder on the way down to the current entry.
+/// An ancestor of the current entry.
 struct Parent {
     stat: Stat,
     is_sent: bool,
@@ -30,11 +29,11 @@ struct Parent {
     excluded: FolderMatches,
 }
 
-/// A walk under way.
+/// The state of a walk.
 struct Walk<'a, F> {
     folder: &'a Folder,
     parents: Vec<Parent>,
-    /// Files of several names, by device and number.
+    /// Hard-linked files, by device and inode.
     links: HashMap<(u64, u64), Vec<u8>>,
     emit: F,
 }
@@ -50,8 +49,8 @@ impl Folder {
         }
     }
 
-    /// The parts of the folder at `root` that match a pattern of `include`, if there are any, and none of
-    /// `exclude`; the paths in `follow` are included with what their links lead to.
+    /// The parts of the folder at `root` that match a pattern of `include`, if there are any, and none of `exclude`.
+    /// The paths in `follow` are included with their symlink targets.
     pub fn part(
         root: impl Into<PathBuf>,
         include: &[String],
@@ -77,7 +76,7 @@ impl Folder {
         &self.root
     }
 
-    /// Gives every entry that is sent to `emit`, in order.
+    /// Calls `emit` for each entry to send, in order.
     pub fn walk<F>(&self, emit: F) -> Result<(), TransferError>
     where
         F: FnMut(Stat) -> Result<(), TransferError>,
@@ -138,7 +137,7 @@ impl<F: FnMut(Stat) -> Result<(), TransferError>> Walk<'_, F> {
         }
         let above = parent.map_or(&none, |parent| &parent.excluded);
         let (is_excluded, excluded) = folder.exclude.matches(&text, above);
-        // Nothing is asked of the disk for what cannot be sent.
+        // Avoids a `stat` of excluded entries.
         let may_be_in = (is_included || folder.include.may_match_in(&text, false))
             && (!is_excluded || folder.exclude.may_match_in(&text, true));
         let is_sent = is_included && !is_excluded;
@@ -147,7 +146,7 @@ impl<F: FnMut(Stat) -> Result<(), TransferError>> Walk<'_, F> {
         }
         let stat = match std::fs::symlink_metadata(path) {
             Ok(stat) => stat,
-            // It went while the folder was read.
+            // Deleted during the walk.
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
             Err(error) => return Err(TransferError::File(path.to_owned(), error)),
         };

@@ -1,4 +1,4 @@
-//! Follows the links on a path, within a folder: what is copied through a link must be sent too.
+//! Resolves the symlinks on a path within a folder, because their targets must be sent too.
 
 use std::path::Path;
 
@@ -9,7 +9,7 @@ use super::folder::{join, names};
 /// The limit for followed links, which may form a loop.
 const MAX_LINKS: usize = 255;
 
-/// The path itself, each link on it, and what those lead to.
+/// The path itself, each symlink on it, and their targets.
 pub(super) fn paths(root: &Path, path: &str) -> Result<Patterns, PatternError> {
     let mut follower = Follower {
         root,
@@ -50,7 +50,7 @@ impl Follower<'_> {
         Ok(())
     }
 
-    /// Takes the step to `name`, which is not a pattern.
+    /// Descends to `name`, which is not a pattern.
     fn enter(&mut self, folder: &str, name: &str, remaining: &str) -> Result<(), PatternError> {
         let here = match name {
             "" | "." => folder.to_owned(),
@@ -91,7 +91,7 @@ impl Follower<'_> {
         let Some((name, remaining_target)) = target.split_once('/') else {
             return self.enter(from, target, remaining);
         };
-        // The steps but the last are folders, or links to some: those are rare, and found by name.
+        // Intermediate components are folders or, rarely, symlinks to folders. They are looked up by name.
         let mut folder = from.to_owned();
         let mut names = vec![name];
         names.extend(remaining_target.split('/'));

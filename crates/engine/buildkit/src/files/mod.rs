@@ -2,7 +2,7 @@
 //! files that differ from those it has, and removes what was not listed.
 //!
 //! - [`Folder`]: what is sent: a folder and which parts of it.
-//! - [`send`], [`receive`]: the two sides, each on a thread of its own, for they wait for the disk.
+//! - [`send`], [`receive`]: the two sides, each on its own thread, because they do blocking I/O.
 //! - [`transfer`]: connects them with gRPC's streams, or with each other.
 //!
 //! Invariant: whatever the sender says, the receiver writes nothing outside of its folder.
@@ -23,19 +23,19 @@ pub use crate::proto::fsutil::types::{Packet, Stat};
 pub use folder::Folder;
 pub use transfer::{mirror, receive_folder, send_folder};
 
-/// Why a folder was not brought over.
+/// The reason why a folder transfer failed.
 #[derive(Debug, thiserror::Error)]
 pub enum TransferError {
-    /// A file or folder on this side.
+    /// A local I/O error.
     #[error("{0}: {1}")]
     File(PathBuf, #[source] std::io::Error),
     /// The peer violated the protocol.
     #[error("{0}")]
     Protocol(String),
-    /// The other side gave up, and said why.
+    /// The peer reported an error.
     #[error("{0}")]
     Peer(String),
-    /// The other side is gone.
+    /// The peer disconnected.
     #[error("the file transfer was interrupted")]
     Gone,
 }

@@ -8,7 +8,7 @@ pub fn to_go(kind: FileType, raw: u32) -> u32 {
     go_mode::to_go(kind.as_raw_mode() | raw & 0o7777)
 }
 
-/// The kind of file, and its permissions as the kernel has them.
+/// The file type and Unix permission bits.
 pub fn from_go(mode: u32) -> (FileType, u32) {
     let kind = go_mode::kind(mode).map_or(FileType::Unknown, FileType::from_raw_mode);
     (kind, go_mode::permissions(mode))

@@ -1,4 +1,4 @@
-//! The side that has the files.
+//! The sender of a file transfer.
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -16,7 +16,7 @@ use super::{Folder, Packet, PacketType, Stat, TransferError};
 
 /// How much of a file goes in one packet.
 const PIECE_BYTES: usize = 256 << 10;
-/// The one extended attribute that programs need to run.
+/// File capabilities: the only extended attribute that programs need to run.
 const CAPABILITIES: &str = "security.capability";
 
 /// Lists `folder` to the other side and sends what it asks for. It blocks: give it a thread of its own.
@@ -53,7 +53,7 @@ pub fn send(
 struct Sender<'a> {
     root: &'a Path,
     packets: &'a mpsc::Sender<Packet>,
-    /// What was listed, by number; only files can be asked for, once.
+    /// The listed entries, by index. Only files can be requested, each once.
     files: Vec<Option<Box<Path>>>,
     is_finished: bool,
 }
@@ -93,7 +93,7 @@ impl Sender<'_> {
         let path = self.files.get_mut(place).and_then(Option::take);
         let path = path.ok_or_else(|| TransferError::Protocol(format!("invalid file id {id}")))?;
         let path = self.root.join(path);
-        // A file that went meanwhile is an empty one to the receiver, as BuildKit has it.
+        // A file that was deleted meanwhile is sent as empty, as in BuildKit.
         if let Ok(mut file) = open(&path) {
             let mut buffer = vec![0; PIECE_BYTES];
             loop {
@@ -123,7 +123,7 @@ impl Sender<'_> {
     }
 }
 
-/// Opens a file that was one when it was listed: by now it may be a link, or a pipe that blocks.
+/// Opens a listed file, which may since have been replaced by a symlink or a blocking FIFO.
 fn open(path: &Path) -> std::io::Result<File> {
     let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
     Ok(rustix::fs::open(path, flags, Mode::empty())?.into())

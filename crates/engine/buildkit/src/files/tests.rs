@@ -1,4 +1,4 @@
-//! Folders that are brought to the state of others.
+//! Tests of folder sync.
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, symlink};
@@ -7,7 +7,7 @@ use std::path::Path;
 use super::receive::Receiver;
 use super::*;
 
-/// Every entry with what is compared: kind and mode, size, time, and where a link leads.
+/// Every entry with its type, mode, size, mtime and link target.
 fn listing(root: &Path) -> Vec<String> {
     let mut listed = Vec::new();
     let emit = |stat: Stat| {
@@ -123,7 +123,7 @@ fn nothing_is_written_outside_of_the_folder() {
     check(vec![file("b"), file("a")]);
     check(vec![file("a"), entry("a", LINK, target)]);
     check(vec![data]);
-    // A link to a file that lies behind a link.
+    // A hard link to a file behind a symlink.
     let end = Packet::default();
     let passwords = entry("b", 0o644, "a/passwd");
     check(vec![entry("a", LINK, "/etc"), passwords, end]);

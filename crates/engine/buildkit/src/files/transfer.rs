@@ -1,4 +1,4 @@
-//! Connects sender and receiver, which wait for the disk on threads of their own, with streams.
+//! Connects the blocking sender and receiver threads to async streams.
 
 use std::path::{Path, PathBuf};
 
@@ -10,12 +10,12 @@ use super::receive::Receiver;
 use super::send::send;
 use super::{Folder, Packet, TransferError};
 
-/// Packets that wait for the disk or the network; one of data has a quarter of a megabyte.
+/// The capacity of packet queues. A data packet has up to 256 KiB.
 const QUEUE: usize = 64;
-/// Packets that are handed over at once: most are small, and a thread is slow to wake.
+/// Packets per batch. Most are small, and waking a thread is slow.
 const BATCH: usize = 256;
 
-/// Brings the folder `into` to the state that `packets` describe. `answers` go to their sender.
+/// Syncs the folder `into` from `packets`. `answers` go to their sender.
 pub async fn receive_folder(
     into: &Path,
     packets: impl Stream<Item = Result<Packet, Status>> + Unpin,
@@ -108,7 +108,7 @@ pub async fn send_folder(
     }
 }
 
-/// Brings the folder `into` to the state of `folder`, which is on this host too.
+/// Syncs the folder `into` from the local `folder`.
 pub async fn mirror(folder: Folder, into: PathBuf) -> Result<(), TransferError> {
     let (packets, listed) = mpsc::channel(QUEUE);
     let (answers, requests) = mpsc::unbounded_channel();

@@ -20,7 +20,7 @@ pub struct Dockerfile {
     pub lint_rules: LintRules,
     /// Warnings by all rules, also by those that are switched off.
     pub warnings: Vec<LintWarning>,
-    /// Comments above instructions, by the first lines of these.
+    /// Comments above instructions, by the instruction's first line.
     comments: BTreeMap<u32, Vec<String>>,
 }
 
@@ -28,7 +28,7 @@ impl Dockerfile {
     /// Reads a whole file.
     ///
     /// # Errors
-    /// The first thing that is wrong.
+    /// The first syntax error.
     pub fn parse(text: &str) -> Result<Self, ParseError> {
         let directives = Directives::read(text)?;
         let escape = directives.escape;
@@ -99,7 +99,7 @@ impl Dockerfile {
         by_name.or_else(|| name.parse().ok().filter(|number| *number < end))
     }
 
-    /// What the comment above the instruction that begins at `line` says of a name: `# NAME is for this`.
+    /// The description of a name in the comment above the instruction at `line`: `# NAME description`.
     #[must_use]
     pub fn comment_on(&self, line: u32, name: &str) -> &str {
         let comments = self.comments.get(&line).into_iter().flatten();

@@ -17,7 +17,7 @@ const MAX_DEPTH: usize = 32;
 /// Replaces variables in the words of instructions, and removes their quotes.
 #[derive(Debug, Clone, Copy)]
 pub struct Expander<'a> {
-    /// `NAME=value` each. Of two with one name the later counts.
+    /// `NAME=value` each. The last entry for a name wins.
     pub variables: &'a [String],
     /// The escape character: a backslash, unless the directive `escape` sets another.
     pub escape: char,
@@ -26,7 +26,7 @@ pub struct Expander<'a> {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Expanded {
     pub text: String,
-    /// Names of variables that the text has and that are not set.
+    /// Variables that are referenced but not set.
     pub unset: Vec<String>,
 }
 
@@ -39,12 +39,12 @@ impl<'a> Expander<'a> {
     }
 
     /// # Errors
-    /// What is wrong with the text, for its author.
+    /// The text is invalid. The message is for the Dockerfile's author.
     pub fn expand(&self, text: &str) -> Result<String, String> {
         self.expand_with_unset(text).map(|expanded| expanded.text)
     }
 
-    /// Expands a text, and also names the variables that it asks for and that are not set.
+    /// Expands a text, and also returns the unset variables that it references.
     ///
     /// # Errors
     /// See [`Expander::expand`].
@@ -80,7 +80,7 @@ impl<'a> Expander<'a> {
     }
 }
 
-/// What becomes of backslashes: patterns need theirs.
+/// Whether backslashes are kept, as patterns require.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Escapes {
     Resolved,
@@ -90,17 +90,17 @@ enum Escapes {
 struct Reader<'a> {
     letters: Peekable<Chars<'a>>,
     expander: Expander<'a>,
-    /// Quotes are letters like any other.
+    /// Quotes are literal characters.
     keeps_quotes: bool,
-    /// How many substitutions within each other are being read.
+    /// The nesting depth of substitutions.
     depth: usize,
-    /// What came from variables so far: a line may name one many times.
+    /// The bytes substituted so far. A line may reference a variable many times.
     inserted_bytes: usize,
     unset: Vec<String>,
 }
 
 impl Reader<'_> {
-    /// Reads to a letter that ends what is read, or to the end of the text.
+    /// Reads up to `stop`, or to the end of the text.
     fn read_to(&mut self, stop: Option<char>, escapes: Escapes) -> Result<String, String> {
         let mut text = String::new();
         while let Some(letter) = self.letters.next() {
@@ -242,7 +242,7 @@ impl Reader<'_> {
         pattern.replace(value, &new, is_each)
     }
 
-    /// The longest name from here on; of the shell's own parameters, one letter.
+    /// Reads the longest name, or one character for a special shell parameter.
     fn name(&mut self) -> String {
         if let Some(own) = self.letters.next_if(|letter| "@*#?-$!".contains(*letter)) {
             return own.to_string();
@@ -258,7 +258,7 @@ impl Reader<'_> {
         name
     }
 
-    /// The value; empty where it is not set, which is noted.
+    /// The value. An unset variable is recorded, and expands to nothing.
     fn value_or_empty(&mut self, name: &str) -> String {
         match self.value(name).map(str::to_owned) {
             Some(value) => value,

@@ -1,8 +1,8 @@
-//! Patterns that take something off a variable's value, or replace it: `*` is anything, `?` one letter.
+//! Glob patterns that trim or replace parts of a variable's value: `*` matches any text, `?` one character.
 
 use regex::{NoExpand, Regex};
 
-/// The kernel lets no variable be longer.
+/// The kernel's size limit for an environment variable.
 pub(super) const MAX_BYTES: usize = 128 << 10;
 
 enum Part {
@@ -31,13 +31,13 @@ impl ValuePattern {
         Self(parts)
     }
 
-    /// The value without what matches at its beginning: as little as possible, or as much.
+    /// Removes the shortest or longest matching prefix.
     pub fn cut_start(&self, value: &str, is_long: bool) -> Result<String, String> {
         let found = regex(r"\A", self.0.iter(), is_long)?.find(value);
         Ok(value[found.map_or(0, |found| found.end())..].to_owned())
     }
 
-    /// The same at its end, which is the beginning when all is read backwards.
+    /// Removes the shortest or longest matching suffix, by matching in reverse.
     pub fn cut_end(&self, value: &str, is_long: bool) -> Result<String, String> {
         let backwards: String = value.chars().rev().collect();
         let found = regex(r"\A", self.0.iter().rev(), is_long)?.find(&backwards);

@@ -16,7 +16,7 @@ pub struct LintWarning {
     pub lines: LineRange,
 }
 
-/// Names of stages that mean something else.
+/// Stage names with a built-in meaning.
 const RESERVED_NAMES: [&str; 2] = ["scratch", "context"];
 
 /// Collects the warnings about a file.
@@ -56,7 +56,7 @@ impl Linter {
         self.0
     }
 
-    /// All instructions should be in capitals or in small letters, as most of them are.
+    /// All keywords should have the case of the majority.
     fn check_casing(&mut self, lines: &[Line]) {
         let words = || lines.iter().map(|line| line.split().0);
         let lower = words().filter(|word| *word == word.to_ascii_lowercase());

@@ -117,7 +117,7 @@ pub fn rule_description(name: &str) -> &'static str {
     find(name).map_or("", |rule| rule.description)
 }
 
-/// The address of Docker's page on a rule; empty where there is none.
+/// The URL of Docker's documentation for a rule, or empty.
 #[must_use]
 pub fn rule_url(name: &str) -> String {
     if name == "InvalidBaseImagePlatform" {
@@ -145,7 +145,7 @@ pub struct LintRules {
     pub experimental: Vec<String>,
     /// Whether a warning fails the build.
     pub is_error: bool,
-    /// Rules that comments above single instructions switch off for these.
+    /// Rules that a comment disables for a single instruction.
     local: Vec<(LineRange, Vec<String>)>,
 }
 
@@ -156,7 +156,7 @@ impl LintRules {
     /// An option that is not known.
     pub fn parse(text: &str) -> Result<Self, String> {
         let mut rules = Self::default();
-        // What follows is for users.
+        // The rest is a comment.
         let text = text.split("//").next().unwrap_or_default().trim();
         for option in text.split(';').filter(|_| !text.is_empty()) {
             let Some((key, value)) = option.split_once('=') else {
@@ -201,7 +201,7 @@ impl LintRules {
         let rules = comments.filter_map(|comment| {
             let (name, value) = comment.split_once('=')?;
             let is_it = name.trim().eq_ignore_ascii_case("check");
-            // A directive that makes no sense is a comment like any other.
+            // An invalid directive is an ordinary comment.
             is_it.then(|| Self::parse(value).ok()).flatten()
         });
         let skipped: Vec<String> = rules.flat_map(|rules| rules.skipped).collect();

@@ -9,8 +9,7 @@ use options::Options;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Mount {
     pub kind: MountKind,
-    /// A path relative to the working directory, which an empty one means. Secrets and SSH agents have defaults of
-    /// their own.
+    /// Relative to the working directory, which is the default. Secrets and SSH agents have their own defaults.
     pub target: String,
 }
 
@@ -34,7 +33,7 @@ pub enum MountKind {
         /// The sharing mode for concurrent builds.
         sharing: CacheSharing,
         is_read_only: bool,
-        /// Mode, owner and group, if it says any of them.
+        /// Mode, owner and group, if any of them is given.
         access: Option<[u32; 3]>,
     },
     Tmpfs {

@@ -13,7 +13,7 @@ use crate::error::{EngineError, Result};
 /// The name and the sysctls of an interface.
 type InterfaceSettings = (Option<String>, Vec<(String, String)>);
 
-/// Addresses that mean something on this wire only.
+/// Parses an endpoint's link-local addresses.
 pub(super) fn link_local(ipam: &EndpointIpamConfig) -> Result<Vec<Cidr>> {
     let parse = |text: &String| {
         let ip: IpAddr = text

@@ -26,7 +26,7 @@ pub(crate) struct MountContext<'a> {
     pub cgroup: &'a CgroupPaths,
     /// The container has a cgroup namespace of its own.
     pub has_cgroup_namespace: bool,
-    /// SELinux label of what file systems in memory hold.
+    /// The SELinux label for tmpfs mounts.
     pub label: Option<&'a str>,
 }
 

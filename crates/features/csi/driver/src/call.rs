@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::messages as m;
 
-/// How long a driver may take to say what it is.
+/// The timeout for calls to the identity service.
 const IDENTITY_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a storage system may take to create, attach or grow a volume. A call that takes longer is retried, and
 /// drivers then resume their work.
@@ -12,7 +12,7 @@ const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a node may take to format, check and mount a file system.
 const NODE_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// A request that knows its call.
+/// A request type, with its gRPC method and response type.
 pub trait Call: prost::Message + 'static {
     type Answer: prost::Message + Default + 'static;
     /// The path in gRPC.

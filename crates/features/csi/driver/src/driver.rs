@@ -52,14 +52,14 @@ impl CsiError {
     }
 }
 
-/// The driver's name, and which services it has besides that for nodes.
+/// The driver's name, and its capabilities besides the node service.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DriverParts {
     pub name: String,
     pub version: String,
     /// Whether it says that it can create or attach volumes.
     pub has_controller: bool,
-    /// Its volumes may be out of reach for some nodes.
+    /// Its volumes may be inaccessible from some nodes.
     pub has_topology: bool,
     pub expansion: Expansion,
 }
@@ -78,7 +78,7 @@ impl Driver {
         Self::over(move || UnixStream::connect(socket.clone()))
     }
 
-    /// The driver at the other end of whatever `dial` opens.
+    /// A client that connects with `dial`.
     pub fn over<D, F, I>(dial: D) -> Self
     where
         D: Fn() -> F + Clone + Send + Sync + 'static,
@@ -94,7 +94,7 @@ impl Driver {
         Self { channel }
     }
 
-    /// Makes a call. All calls may be repeated.
+    /// Makes a call. All calls are idempotent.
     pub async fn call<Q: Call>(&self, request: Q) -> Result<Q::Answer, CsiError> {
         let mut client = tonic::client::Grpc::new(self.channel.clone());
         let answered = async {
@@ -121,7 +121,7 @@ impl Driver {
         }
     }
 
-    /// Asks the driver what it is.
+    /// Queries the driver's name and capabilities.
     pub async fn identify(&self) -> Result<DriverParts, CsiError> {
         let info = self.call(GetPluginInfoRequest {}).await?;
         let capabilities = self.call(GetPluginCapabilitiesRequest {}).await?;

@@ -1,9 +1,9 @@
 //! The Container Storage Interface (CSI), by which storage systems offer their volumes to clusters.
 //!
 //! - [`messages`]: those parts of the interface that skep uses.
-//! - [`Driver`]: calls to a driver. Each message of a request knows its call ([`Call`]).
-//! - [`capability`]: what a volume of the swarm asks of its driver.
-//! - [`names`]: when two names mean one driver.
+//! - [`Driver`]: calls to a driver. The request type selects the method ([`Call`]).
+//! - [`capability`]: the capabilities that a cluster volume requests.
+//! - [`names`]: compares driver names.
 
 mod call;
 pub mod capability;

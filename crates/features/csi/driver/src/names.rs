@@ -1,10 +1,9 @@
-//! Names of drivers. Volumes name a driver as users write it, drivers introduce themselves by the name that their
-//! authors chose, and plugins have that of their image.
+//! Compares driver names: the one in a volume's spec, the one that a driver reports, and a plugin's image name.
 
 /// The kind under which a node lists drivers that can create and attach volumes.
 pub const CONTROLLER_KIND: &str = "CSIController";
 
-/// The name of a plugin without the tag that it has by default.
+/// A plugin's name without the default tag.
 #[must_use]
 pub fn bare(name: &str) -> &str {
     name.strip_suffix(":latest").unwrap_or(name)

@@ -44,12 +44,12 @@ pub struct NodeDriver {
     pub(super) places: Places,
 }
 
-/// The folders in which a driver mounts volumes: for itself, and for containers. Plugins have folders of their own.
+/// A driver's staging and publishing folders. Plugins have their own.
 #[derive(Clone, Debug)]
 pub(super) struct Places {
     pub(super) staged: PathBuf,
     pub(super) published: PathBuf,
-    /// The same folders as the host has them.
+    /// Their paths in the host's mount namespace.
     pub(super) staged_on_host: PathBuf,
     pub(super) published_on_host: PathBuf,
 }
@@ -65,7 +65,7 @@ impl Places {
         }
     }
 
-    /// The folders that Docker agrees on with plugins. What a plugin mounts in the second one appears on the host.
+    /// The folders of Docker's plugin convention. Mounts in the second one propagate to the host.
     fn of_plugin(plugin: &Plugin) -> Result<Self, PluginError> {
         let (staged, published) = (Path::new("/data/staged"), Path::new("/data/published"));
         Ok(Self {
@@ -228,7 +228,7 @@ fn candidates(
             return None;
         };
         if socket.is_symlink() {
-            // The plugin would lead to another program of the host.
+            // The plugin could redirect calls to another program on the host.
             return None;
         }
         let places = Places::of_plugin(&plugin);
@@ -304,7 +304,7 @@ async fn follow(folder: PathBuf, places: Places, plugins: Plugins, known: watch:
     }
 }
 
-/// What becomes of a socket, with its number.
+/// An event of a socket, with its number.
 enum DriverEvent {
     Answers(Arc<NodeDriver>, u64),
     /// No process listens on the socket.

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use rustix::fs::inotify::{self, CreateFlags, WatchFlags};
 use tokio::net::unix::pipe;
 
-/// The most sockets that are looked at.
+/// Further sockets are ignored.
 const MAX_SOCKETS: usize = 256;
 
 pub(super) struct FolderWatch {
@@ -18,7 +18,7 @@ pub(super) struct FolderWatch {
 }
 
 impl FolderWatch {
-    /// Makes the folder if it is not there.
+    /// Creates the folder if it is missing.
     pub(super) fn open(folder: PathBuf) -> io::Result<Self> {
         std::fs::create_dir_all(&folder)?;
         let events = inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK)?;

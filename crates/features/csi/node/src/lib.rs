@@ -106,7 +106,7 @@ impl NodeVolumes {
         }));
         for assignment in known {
             let id = assignment.id.clone();
-            // Until a manager says what is wanted, everything stays as it is.
+            // Nothing changes until a manager sends assignments.
             let volume = volumes.spawn(&id, Desired::Unknown, Some(assignment));
             volumes.0.volumes.lock().insert(id, volume);
         }
@@ -122,7 +122,7 @@ impl NodeVolumes {
         &self.0.drivers
     }
 
-    /// Adds what this node's drivers say of it to the node's description.
+    /// Adds the drivers' node info to the node's description.
     pub fn describe(&self, description: &mut NodeDescription) {
         self.0.drivers.describe(description);
     }
@@ -180,7 +180,7 @@ impl NodeVolumes {
         self.0.changed.notify_waiters();
     }
 
-    /// Where a volume is mounted on this host. Waits for it for a while; the error says for what.
+    /// Waits until a volume is mounted, and returns its path on this host. On timeout, the error has the reason.
     pub async fn mounted(&self, id: &str) -> Result<PathBuf, String> {
         let waited = async {
             loop {
@@ -248,8 +248,7 @@ impl NodeVolumes {
         }
     }
 
-    /// Puts reports back that no manager took. One that is outdated by now does no harm: the managers send the volume's
-    /// removal again.
+    /// Requeues reports that were not delivered. A stale one is harmless: the managers send the volume's removal again.
     pub fn put_back(&self, reports: Vec<VolumeStatusUpdate>) {
         self.0.reports.lock().extend(reports);
     }

@@ -197,7 +197,7 @@ impl Mounting {
 
     async fn publish(&mut self, volume: &DesiredVolume) -> Result<(), String> {
         let (driver, record) = self.driver()?;
-        // The driver makes the last folder itself.
+        // The driver creates the last path component itself.
         make_folder(&driver.places.published_on_host).await?;
         let access = record.access_mode.unwrap_or_default();
         let request = NodePublishVolumeRequest {

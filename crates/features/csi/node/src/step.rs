@@ -7,8 +7,8 @@
 //!                      └──Unstage──> nothing
 //! ```
 //!
-//! A volume begins as `Unsure`, and becomes so when the daemon or the driver restarts: the driver may have done all of
-//! it or nothing, and answers a repeated call as the first one.
+//! A volume begins as `Unsure`, and returns to it when the daemon or the driver restarts. Any of the calls may have
+//! taken effect, but they are idempotent.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use skep_objects::swarmkit::VolumeAssignment;
 
-/// What the managers want of a volume on this node.
+/// The desired state of a volume on this node.
 #[derive(Clone, Debug)]
 pub(super) enum Desired {
     /// No manager has sent an assignment yet.
@@ -69,7 +69,7 @@ pub(super) enum Stage {
     Published,
 }
 
-/// What is known of a volume on this node.
+/// The observed state of a volume on this node.
 #[derive(Debug)]
 pub(super) struct Have {
     /// The assignment that was passed to the driver. None if there was none, or the driver has released it.
@@ -184,7 +184,7 @@ mod tests {
         // It was detached and attached again meanwhile.
         let again = [Unpublish, Unstage, Record, DoStage, Publish, Expand];
         assert_eq!(follow(&mut have, &wanted("sdb")), again);
-        // The daemon starts again, and does not know how far it was.
+        // The daemon restarts, and has lost its progress.
         have.stage = Stage::Unsure;
         assert_eq!(follow(&mut have, &Desired::Nothing), [Unpublish, Unstage]);
         assert_eq!(follow(&mut have, &Desired::Nothing), []);

@@ -12,7 +12,7 @@ pub struct Saved {
     /// The newest lease that the node knows.
     #[serde(rename = "terms")]
     pub lease: Option<Lease>,
-    /// What the node has asked the managers for as the primary, and may have got.
+    /// A change that the node has requested as the primary, and that may have been committed.
     pub offer: Option<Offer>,
     /// The volume has failed over to this node, and the grants that it gave have expired.
     pub has_entered: bool,
@@ -32,7 +32,7 @@ pub struct Offer {
 /// Whether a node may write to the volume.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Writing {
-    /// Until further notice.
+    /// Without a deadline.
     Allowed,
     /// Until this time, by this node's clock.
     Until(Duration),
@@ -55,7 +55,7 @@ struct Grant {
     asked: Duration,
 }
 
-/// A node's lease state. Times are from one clock that never stops, with any origin.
+/// A node's lease state. Times are from one monotonic clock that never stops, with any origin.
 #[derive(Debug, Clone)]
 pub struct LeaseState {
     node: String,
@@ -109,7 +109,7 @@ impl LeaseState {
         }
     }
 
-    /// What the node has offered and may not take back yet.
+    /// The pending offer, which cannot be withdrawn yet.
     fn offer(&self) -> Option<&Offer> {
         let known = self.lease().map_or(0, |lease| lease.epoch);
         self.saved

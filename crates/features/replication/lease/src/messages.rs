@@ -18,12 +18,12 @@ pub struct Hello {
     pub sends_inventory: bool,
 }
 
-/// All that a node has to know.
+/// A node's complete volume assignments.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Assignments {
     /// The volumes that are stored on it.
     pub volumes: Vec<VolumeAssignment>,
-    /// The names of all, so that it makes no volume of its own that passes for one of them.
+    /// The names of all replicated volumes, so that it creates no local volume with one of them.
     pub names: BTreeSet<String>,
     /// Ids of volumes whose state the leader cannot decode. A node keeps what it has of them.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
@@ -91,11 +91,11 @@ pub struct Report {
     /// Equal for the replicas of a consistency group that are from one point in time. Earlier releases send none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub snapshot_id: Option<u64>,
-    /// Why it cannot have the volume.
+    /// Why the node cannot store the volume.
     pub problem: Option<String>,
     /// The node has deleted its data, as assigned.
     pub is_gone: bool,
-    /// Volumes in which it keeps changes that no other node got.
+    /// Local volumes that hold its unreplicated writes.
     pub set_aside: Vec<String>,
     /// What the primary knows of the replicas, by node.
     #[serde(rename = "copies")]

@@ -7,7 +7,7 @@ use skep_objects::go_duration;
 
 use crate::conversion::FROM_OPTION;
 
-/// What `--driver` says.
+/// The value of `--driver`.
 pub const DRIVER: &str = "skep";
 
 /// The smallest file system that is of any use, and one that is too large for ext4.
@@ -30,7 +30,7 @@ impl VolumeOptions {
     /// Parses the options that a user gave.
     ///
     /// # Errors
-    /// Why they cannot be honoured.
+    /// An option is unknown or invalid.
     pub fn parse(options: &BTreeMap<String, String>) -> Result<Self, String> {
         let mut parsed = Self {
             copies: 1,

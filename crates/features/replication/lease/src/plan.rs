@@ -197,7 +197,7 @@ impl Situation<'_> {
         }
     }
 
-    /// Where a volume without a task goes when its node is drained: that node is about to be switched off.
+    /// The next primary of a volume without a task, when its node is drained and may soon be shut down.
     fn refuge(&self, replica_set: &ReplicaSet) -> Option<String> {
         let is_drained = |id: &str| self.swarm.node(id).is_none_or(|node| node.is_drained);
         replica_set
@@ -310,7 +310,7 @@ impl Situation<'_> {
             has_dropped |= member.is_leaving;
         }
         if has_dropped {
-            // A request to give the volume to such a node may be on its way.
+            // A request to hand the volume over to such a node may be in flight.
             bump_epoch(replica_set);
         }
     }

@@ -12,7 +12,7 @@ use skep_objects::swarmkit::{Driver, Mount, ServiceSpec, TaskSpec, Volume};
 
 use crate::{Conversion, DRIVER, Lease, Request, VolumeOptions};
 
-/// A note that is in no store: the leader adds it to its answers, with [`crate::status::of`].
+/// A note that is never stored: the leader adds it to its responses, with [`crate::status::of`].
 pub const STATUS_NOTE: &str = "skep.copies.status";
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,7 +28,7 @@ pub struct ReplicaSet {
     pub members: Vec<Member>,
     /// The node of its task. The primary hands the volume over to it.
     pub wanted: Option<String>,
-    /// That of the first primary: what a database writes is for one kind of processor.
+    /// The CPU architecture of the first primary. Database files are not portable between architectures.
     pub architecture: String,
     /// The length of the primary's image. It is less than the option `size` until the image has grown.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -143,7 +143,7 @@ impl ReplicaSet {
         self.member(node).map_or(node, |member| &member.host)
     }
 
-    /// Does what a node asks for, if it may. `snapshot_time` is that of the node's replica.
+    /// Applies a node's request, if it is allowed. `snapshot_time` is that of the node's replica.
     pub fn grant(&mut self, node: &str, request: &Request, snapshot_time: Option<u64>) {
         let needs_replica = match request {
             Request::ClearStandby => node,
@@ -187,7 +187,7 @@ pub fn has_changes_of_its_own(own: Option<u64>, taken_at: Option<u64>) -> bool {
     own.is_none() || taken_at.is_some() && taken_at != own
 }
 
-/// Whether a volume of the swarm is a replicated one, and no storage driver's.
+/// Whether a cluster volume is a replicated volume, not a CSI volume.
 #[must_use]
 pub fn is_replicated(volume: &Volume) -> bool {
     ReplicaSet::is_on(volume)

@@ -1,4 +1,4 @@
-//! What the managers grant, and what a node that lost a volume makes of its image.
+//! Which requests the managers grant, and what a former primary does with its image.
 
 use skep_lease::group::{FailoverRequest, fail_over};
 use skep_lease::replica_set::has_changes_of_its_own;

@@ -1,4 +1,4 @@
-//! Single rules of the leases, where a simulation would have to wait long for the case.
+//! Lease rules for cases that the simulation rarely reaches.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ fn seconds(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
 }
 
-/// A primary that was killed after it had written down its offer, and before that had left.
+/// A primary that was killed after saving its offer, but before sending it.
 fn killed() -> LeaseState {
     let saved = Saved {
         lease: Some(Lease::first("one")),

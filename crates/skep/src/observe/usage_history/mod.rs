@@ -212,7 +212,7 @@ fn counters(stats: &Stats) -> Counters {
     }
 }
 
-/// Without files that the kernel keeps as long as there is room.
+/// Memory usage without the reclaimable page cache.
 fn memory(stats: &Stats) -> u64 {
     let memory = &stats.memory_stats;
     let caches = ["inactive_file", "total_inactive_file"];

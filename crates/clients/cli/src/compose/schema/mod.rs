@@ -49,7 +49,7 @@ enum Shape {
     TextOrNull,
     /// A text or any keys.
     TextOrAny,
-    /// Options of a file system in memory.
+    /// Options of a tmpfs mount.
     Tmpfs,
     /// Known keys or nothing.
     MapOrNull(&'static [(&'static str, Shape)]),

@@ -70,8 +70,8 @@ impl StepMounts {
         self.mounts.push(StepMount { target, source });
     }
 
-    /// Creates a mount point where the root has none, outside of the layer that the step writes. A file system in memory
-    /// takes the mode of its mount point; a new one lets everybody write.
+    /// Creates a missing mount point, outside of the layer that the step writes. A tmpfs takes the mode of its mount
+    /// point; a new one is world-writable.
     pub(super) fn create_mount_point(
         &self,
         root: &LayeredRoot,

@@ -1,4 +1,4 @@
-//! Writes files below the receiver's folder. Nothing on the way to them may be a link.
+//! Writes files below the receiver's folder. No path component may be a symlink.
 
 use std::fs::File;
 use std::io::{Result, Write as _};
@@ -12,7 +12,7 @@ use super::open_folder::times;
 use crate::files::Stat;
 use crate::files::mode::from_go;
 
-/// The extended attributes that are taken over.
+/// The namespaces of extended attributes that are preserved.
 const ATTRIBUTES: [&str; 2] = ["security.", "user."];
 
 /// A file that the sender was asked for.
@@ -29,7 +29,7 @@ impl RequestedFile {
         Self { path, stat, file }
     }
 
-    /// Writes the next piece. An empty one is the end of the file.
+    /// Writes the next chunk. An empty one ends the file.
     pub fn write(&mut self, root: &OwnedFd, piece: &[u8]) -> Result<()> {
         let mut file = match self.file.take() {
             Some(file) => file,
@@ -45,7 +45,7 @@ impl RequestedFile {
         }
         for (name, value) in &self.stat.xattrs {
             if ATTRIBUTES.iter().any(|known| name.starts_with(known)) {
-                // Not every file system has them, and not everybody may set them.
+                // The file system may not support them, or the user may lack permission.
                 let _ = fs::fsetxattr(&file, name, value, fs::XattrFlags::empty());
             }
         }
@@ -74,7 +74,7 @@ pub(super) fn open_below(root: &OwnedFd, path: &Path, flags: OFlags) -> Result<O
     )?)
 }
 
-/// Another name for a file that is there.
+/// Creates a hard link to an existing file.
 pub(super) fn link_below(root: &OwnedFd, path: &Path, target: &Path) -> Result<()> {
     let parts = |path: &Path| {
         let name = path.file_name().ok_or(Errno::INVAL)?.to_owned();

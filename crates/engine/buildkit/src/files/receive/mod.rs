@@ -1,8 +1,7 @@
-//! The side that wants the files: compares the sender's list with its own folder.
+//! The receiver: compares the sender's list with its own folder.
 //!
-//! A file is the same if type, mode, size and time of change are. Nothing is trusted that the sender says
-//! of where things are: an entry is made only in the folder that was listed right before it, and folders
-//! are opened without following links.
+//! A file is unchanged if type, mode, size and mtime match. The sender's paths are untrusted: an entry is created only
+//! in the folder that was listed right before it, and folders are opened without following symlinks.
 
 mod files;
 mod open_folder;
@@ -21,21 +20,21 @@ use super::{Packet, PacketType, Stat, TransferError};
 use files::{RequestedFile, link_below, open_below};
 use open_folder::{OpenFolder, is_same, open_folder, times};
 
-/// Brings a folder to the state that the packets of a sender describe.
+/// Syncs a folder from a sender's packets.
 #[derive(Debug)]
 pub struct Receiver {
     root: PathBuf,
     root_fd: OwnedFd,
     /// The folders from the root to the one whose entries are being listed.
     open: Vec<OpenFolder>,
-    /// Files that were asked for, by their place in the list.
+    /// Requested files, by their index in the list.
     requested: HashMap<u32, RequestedFile>,
     listed: u32,
     is_listed: bool,
     is_finished: bool,
-    /// What the sender does not have stays.
+    /// Keeps entries that the sender lacks.
     merges: bool,
-    /// Other names of files, and those files: made when all are there.
+    /// Hard links and their targets, created after all files have arrived.
     links: Vec<(PathBuf, PathBuf)>,
     /// Folders whose mode or time is to be set when nothing more changes in them.
     folders: Vec<(PathBuf, Stat)>,
@@ -65,19 +64,19 @@ impl Receiver {
         })
     }
 
-    /// Removes nothing but what is in the way.
+    /// Removes only conflicting entries.
     pub fn merging(mut self) -> Self {
         self.merges = true;
         self.open.iter_mut().for_each(|folder| folder.names.clear());
         self
     }
 
-    /// Whether the sender has nothing more to say.
+    /// Whether the sender has finished.
     pub fn is_finished(&self) -> bool {
         self.is_finished
     }
 
-    /// Takes one packet; the answer goes back to the sender.
+    /// Handles one packet, and returns the reply to the sender.
     pub fn take(&mut self, packet: Packet) -> Result<Option<Packet>, TransferError> {
         let answer = match packet.r#type() {
             PacketType::Stat => match packet.stat {
@@ -118,7 +117,7 @@ impl Receiver {
         self.listed += 1;
         let path = PathBuf::from(OsString::from_vec(stat.path.clone()));
         let name = match path.file_name() {
-            // As it came: no dots, no slash at the end or twice.
+            // The path must be normalised: no dot components, no trailing or repeated slash.
             Some(name) if stat.path.ends_with(name.as_bytes()) && !stat.path.contains(&0) => name,
             _ => return Err(protocol(format!("invalid path {}", path.display()))),
         };
@@ -187,7 +186,7 @@ impl Receiver {
         Ok(())
     }
 
-    /// A folder whose last entry was listed.
+    /// Closes a folder after its last entry.
     fn leave(&mut self) -> Result<(), TransferError> {
         let Some(mut folder) = self.open.pop() else {
             return Ok(());
@@ -219,7 +218,7 @@ impl Receiver {
             if is_same_size && is_same(&own, &stat) && stat.xattrs.is_empty() {
                 return Ok(None);
             }
-            // Not written in place: it may have other names.
+            // Not written in place, because it may have hard links.
             folder.remove(&self.root, name)?;
         }
         folder.is_changed = true;
@@ -242,7 +241,7 @@ impl Receiver {
         Ok(())
     }
 
-    /// Tells the sender that it is done, when it is.
+    /// Notifies the sender if the transfer is complete.
     fn finish_if_whole(&mut self) -> Result<Option<Packet>, TransferError> {
         if !self.is_listed || !self.requested.is_empty() {
             return Ok(None);

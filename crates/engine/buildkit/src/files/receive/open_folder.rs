@@ -15,11 +15,11 @@ use crate::files::{Stat, TransferError};
 pub(super) struct OpenFolder {
     pub path: PathBuf,
     pub fd: OwnedFd,
-    /// Names that are there, in order, and how many of them the sender's list is past.
+    /// The existing names, sorted, and how many of them the sender's list has passed.
     pub names: Vec<OsString>,
     passed: usize,
     pub last: OsString,
-    /// As the sender has it; the root is left as it is.
+    /// The sender's metadata. None for the root, which is not changed.
     pub stat: Option<Stat>,
     pub is_changed: bool,
 }
@@ -45,7 +45,7 @@ impl OpenFolder {
         })
     }
 
-    /// Removes an entry, whatever it is.
+    /// Removes an entry of any type.
     pub fn remove(&mut self, root: &Path, name: &OsStr) -> Result<(), TransferError> {
         self.is_changed = true;
         match fs::unlinkat(&self.fd, name, AtFlags::empty()) {
@@ -57,7 +57,7 @@ impl OpenFolder {
         std::fs::remove_dir_all(&path).map_err(TransferError::at(path))
     }
 
-    /// Removes what is there and comes before `name`, which is the next that the sender has.
+    /// Removes the existing entries that sort before `name`, the sender's next entry.
     pub fn pass(&mut self, root: &Path, name: &OsStr) -> Result<(), TransferError> {
         while let Some(own) = self.names.get_mut(self.passed) {
             if own.as_os_str() > name {
@@ -73,7 +73,7 @@ impl OpenFolder {
         Ok(())
     }
 
-    /// Removes the rest of what is there.
+    /// Removes the remaining entries.
     pub fn pass_all(&mut self, root: &Path) -> Result<(), TransferError> {
         for at in self.passed..self.names.len() {
             let own = std::mem::take(&mut self.names[at]);
@@ -83,7 +83,7 @@ impl OpenFolder {
         Ok(())
     }
 
-    /// Creates a symbolic link, a pipe or a device, unless it is there.
+    /// Creates a symbolic link, a FIFO or a device, unless it exists.
     pub fn create_special(
         &mut self,
         root: &Path,
@@ -131,7 +131,7 @@ pub(super) fn open_folder(at: &OwnedFd, name: &OsStr) -> std::io::Result<OwnedFd
     Ok(fs::openat(at, name, flags, Mode::empty())?)
 }
 
-/// The time of change at the sender.
+/// The sender's mtime.
 pub(super) fn times(stat: &Stat) -> Timestamps {
     let time = Timespec {
         tv_sec: stat.mod_time.div_euclid(1_000_000_000),
@@ -143,7 +143,7 @@ pub(super) fn times(stat: &Stat) -> Timestamps {
     }
 }
 
-/// The time of change, in nanoseconds.
+/// The mtime in nanoseconds.
 pub(super) fn changed_at(own: &fs::Stat) -> i64 {
     let whole = own.st_mtime.saturating_mul(1_000_000_000);
     whole.saturating_add(i64::try_from(own.st_mtime_nsec).unwrap_or_default())

@@ -1,4 +1,4 @@
-//! One day of three nodes and the managers, event by event.
+//! One run of the discrete-event simulation, with three nodes and the managers.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -33,7 +33,7 @@ pub enum Event {
         epoch: u64,
         asked: Duration,
     },
-    /// A request arrives at the managers, by its place in a list.
+    /// A request arrives at the managers, by its index.
     Change {
         from: usize,
         request: usize,
@@ -43,13 +43,13 @@ pub enum Event {
         to: usize,
         epoch: u64,
     },
-    /// The managers tell everybody.
+    /// The managers broadcast the lease.
     Tell,
     Return(usize),
     Fault,
 }
 
-/// What can happen, and how often.
+/// The faults to inject, and their rates.
 #[derive(Debug, Clone, Copy)]
 pub struct Plan {
     pub loss: f64,
@@ -78,7 +78,7 @@ impl Day {
         let node = |name: &&str| Node {
             lease_state: LeaseState::new(name, Saved::default(), Duration::ZERO),
             disk: Saved::default(),
-            // Apart by a tenth at most.
+            // Clock rates differ by at most 10 %.
             speed: rng.random_range(955..=1045),
             away: 0,
             is_off: false,
@@ -113,7 +113,7 @@ impl Day {
         self.queue.push(Reverse((time, self.count, event)));
     }
 
-    /// A node's clock. Each began at another time.
+    /// A node's clock. Each has a different origin.
     fn clock(&self, node: usize) -> Duration {
         ms((self.now + 1000 * node as u64) * self.nodes[node].speed / 1000)
     }
@@ -159,7 +159,7 @@ impl Day {
         if self.now >= it.away {
             return true;
         }
-        // What reaches a node that stands still waits for it.
+        // Events for a paused node are delayed.
         if !it.is_off || matches!(event, Event::Tick(_)) {
             let later = it.away + u64::from(it.is_off);
             self.at(later, event.clone());
@@ -232,7 +232,7 @@ impl Day {
 
     fn change(&mut self, from: usize, request: usize, event: Event) {
         if self.now < self.managers_away {
-            // It was written into the log by a leader that ended, and the next one finds it there. Or not.
+            // A leader appended it to the log and failed. The next leader may or may not commit it.
             if self.rng.random_bool(0.5) {
                 self.at(self.managers_away, event);
             }
@@ -259,7 +259,7 @@ impl Day {
 
     fn tick(&mut self, node: usize) {
         let clock = self.clock(node);
-        // A replica is there whenever another node is. The one that is the standby is preferred.
+        // Any other node that is up counts as a replica. The standby is preferred.
         let standby = self.nodes[node]
             .lease_state
             .lease()
@@ -275,7 +275,7 @@ impl Day {
         let lease_state = &mut self.nodes[node].lease_state;
         let mut messages = lease_state.tick(replica.as_deref(), true, clock);
         if self.plan.faults && lease_state.is_primary() && self.rng.random_bool(0.003) {
-            // It is moved: its writing ends before.
+            // Writes stop before a handover.
             self.nodes[node].writes = Limit::Over;
             let to = NODES[(node + 1) % NODES.len()];
             messages.extend(self.nodes[node].lease_state.hand_over(to));
@@ -349,7 +349,7 @@ impl Day {
                 self.at(self.now + long, Event::Return(node));
             }
             1 if !self.nodes[node].is_off => {
-                // While it stands still it writes nothing, and after it its watchdog looks at the clock first.
+                // A paused node writes nothing. When it resumes, its watchdog checks the clock first.
                 self.nodes[node].away = self.now + long;
             }
             2 => self.managers_away = self.now + long,

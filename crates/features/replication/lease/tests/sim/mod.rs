@@ -1,9 +1,8 @@
-//! Plays bad days of a volume's lease, and looks for two nodes that write. A seed determines the day.
+//! Simulates a volume's lease under faults, and checks that two nodes never write at once. A seed determines the run.
 //!
-//! Messages are lost, late and doubled; links break; clocks run apart by up to a tenth; nodes stand still, are killed and
-//! return with what they had saved; daemons are killed between any two steps while writing goes on; managers are away, or
-//! write down a request long after it was made.
-//! `SKEP_SEED=n` replays one day, `SKEP_SEEDS=n` plays more.
+//! Messages are lost, delayed and duplicated; links fail; clocks drift by up to 10 %; nodes pause, or crash and restart
+//! with their saved state; daemons are killed between any two steps while writes continue; managers are unavailable, or
+//! commit a request late. `SKEP_SEED=n` replays one run, `SKEP_SEEDS=n` sets the number of runs.
 
 mod day;
 mod node;
@@ -42,7 +41,7 @@ fn one_node_writes_at_a_time_whatever_happens() {
         let run = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
             day.run(300_000);
             changes += day.primaries.len() - 1;
-            // Calm: somebody writes again, and goes on.
+            // Without faults, some node must resume writing and keep writing.
             day.plan = Plan {
                 loss: 0.0,
                 late: 0.0,

@@ -4,18 +4,18 @@ use std::time::Duration;
 
 use skep_lease::{LeaseState, Saved, Writing};
 
-/// How long the end of all writing may take after its time.
+/// How long fencing may take after the deadline.
 const END: u64 = 60;
 
 pub struct Node {
     pub lease_state: LeaseState,
     pub disk: Saved,
-    /// Thousandths of real time.
+    /// The clock's rate, in thousandths of real time.
     pub speed: u64,
-    /// Until then it stands still, or is off.
+    /// The node is paused or off until this time.
     pub away: u64,
     pub is_off: bool,
-    /// Until when it writes, as its watchdog knows. That outlives the daemon.
+    /// The watchdog's write deadline, which outlives the daemon.
     pub writes: Limit,
 }
 
@@ -28,7 +28,7 @@ pub enum Limit {
 }
 
 impl Node {
-    /// Tells the watchdog until when writing may go on. It begins where it may.
+    /// Updates the watchdog's deadline, and starts writing if that is allowed.
     pub fn write(&mut self, clock: Duration, now: u64) {
         match self.lease_state.writing(clock) {
             Writing::Allowed => self.writes = Limit::None,
@@ -37,7 +37,7 @@ impl Node {
                 let left = u64::try_from(left).unwrap() * 1000 / self.speed;
                 self.writes = Limit::At(now + left + END);
             }
-            // It ends at the time that was told before.
+            // Writes stop at the previous deadline.
             Writing::Forbidden => {}
         }
         if !self.lease_state.is_primary() {
