@@ -33,11 +33,11 @@ impl About {
         Self {
             name: "skep",
             version: version.to_owned(),
-            summary: "containers, on one host and on a swarm of many",
+            summary: "container engine and swarm orchestrator",
             description: "\
-skep is a container engine, a swarm and their command line in one program.
-It answers Docker's API, and reads Docker's stack files and settings.
-Containers go on while the daemon is restarted or upgraded.",
+skep is a container engine, a swarm orchestrator and their CLI in one program.
+It serves the Docker Engine API, and reads Docker's stack files and settings.
+Containers keep running while the daemon is restarted or upgraded.",
             has_program: true,
             debian_names: Vec::new(),
             redhat_names: Vec::new(),
@@ -52,10 +52,10 @@ Containers go on while the daemon is restarted or upgraded.",
         Self {
             name: "skep-docker",
             version: version.to_owned(),
-            summary: "skep in the place of Docker",
+            summary: "skep as a replacement for Docker",
             description: "\
-Gives the names docker and docker.service to skep, and stands in for Docker's
-packages where others depend on them.",
+Provides the docker command and docker.service through skep, and satisfies
+dependencies on Docker's packages.",
             has_program: false,
             debian_names: vec![
                 ("docker.io", with_epoch("")),

@@ -40,7 +40,10 @@ pub fn run(names: &[String]) -> Result<()> {
         .find(|name| BENCHES.iter().all(|(known, ..)| known != name))
     {
         let known: Vec<_> = BENCHES.iter().map(|(name, ..)| *name).collect();
-        bail!("no bench {unknown:?}; there are {}", known.join(", "));
+        bail!(
+            "unknown benchmark {unknown:?}; available: {}",
+            known.join(", ")
+        );
     }
     let is_chosen = |name: &str| names.is_empty() || names.iter().any(|it| it == name);
     let chosen: Vec<_> = BENCHES.iter().filter(|it| is_chosen(it.0)).collect();

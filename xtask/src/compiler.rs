@@ -62,7 +62,7 @@ pub fn stand_in(cargo: &mut Command, purpose: Purpose) -> Result<()> {
     let link = own.with_file_name(purpose.name());
     match std::os::unix::fs::symlink(own.file_name().unwrap_or_default(), &link) {
         Err(error) if error.kind() != ErrorKind::AlreadyExists => {
-            return Err(error).with_context(|| format!("make {}", link.display()));
+            return Err(error).with_context(|| format!("create {}", link.display()));
         }
         _ => {}
     }
@@ -101,7 +101,7 @@ pub fn as_rustc() -> Option<ExitCode> {
     if let Err(error) = &status {
         let program = command.get_program().display();
         eprintln!(
-            "xtask: start {program}: {error} (rustup component add clippy brings clippy-driver)"
+            "xtask: start {program}: {error} (rustup component add clippy installs clippy-driver)"
         );
     }
     let code = status.ok().and_then(|status| status.code());

@@ -70,7 +70,7 @@ impl Archive<'_> {
         let key = "signed-by=/usr/share/keyrings/debian-archive-keyring.gpg";
         let (release, mirrors) = (self.release, mirrors());
         let Some(mirror) = mirrors.iter().find(|address| !is_security(address)) else {
-            bail!("no address of Debian's packages in /etc/apt: this needs Debian");
+            bail!("no Debian mirror in /etc/apt: this needs Debian");
         };
         let mut lines = format!("deb [{key}] {mirror} {release} main\n");
         // Newer compilers are in the security suite, which sid does not have.

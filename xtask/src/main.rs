@@ -27,7 +27,7 @@ usage: cargo xtask COMMAND
   check                   format, lints, types, documentation and dependencies
   fmt                     formats the Rust code and the dashboard's JavaScript
   bench [NAME...]         the benchmarks of docs/figures.md, compared with the newest dockerd that runs here
-  bench latency           the tests that have a goal for their speed, one at a time
+  bench latency           the tests that have a latency goal, one at a time
   arm                     the architecture-specific tests for ARM64, run by qemu-user
   sim [N]                 N Raft simulations (5000) with new seeds, on all cores
   soak [MINUTES]          a swarm under faults with new seeds, for 10 minutes; SKEP_SEED replays one,

@@ -84,7 +84,7 @@ impl Build {
 pub fn package(args: &[String]) -> Result<()> {
     let (build, rest) = Build::take(args)?;
     if let Some(word) = rest.first() {
-        bail!("package has no argument {word}");
+        bail!("unexpected argument {word}");
     }
     build.run()
 }

@@ -21,7 +21,7 @@ const ARTEFACTS: [&str; 7] = [
 /// Runs N new seeds. On failure, the test prints the seed and how to replay it.
 pub fn run(args: &[String]) -> Result<()> {
     let count: u64 = match args.first() {
-        Some(text) => text.parse().context("how many seeds?")?,
+        Some(text) => text.parse().context("invalid number of seeds")?,
         None => 5_000,
     };
     let cargo = |verb: &[&str]| {

@@ -42,7 +42,7 @@ fn build_old_release() -> Result<PathBuf> {
 pub fn run(args: &[String]) -> Result<()> {
     let (flags, numbers): (Vec<_>, Vec<_>) = args.iter().partition(|it| *it == "--mixed");
     let minutes: u64 = match numbers.first() {
-        Some(text) => text.parse().context("how many minutes?")?,
+        Some(text) => text.parse().context("invalid number of minutes")?,
         None => 10,
     };
     let steps = std::env::var("SKEP_STEPS").unwrap_or_else(|_| STEPS.to_owned());

@@ -38,7 +38,7 @@ fn no_dependency_is_unused() {
             }
         }
     }
-    assert!(unused.is_empty(), "dependencies without a use: {unused:#?}");
+    assert!(unused.is_empty(), "unused dependencies: {unused:#?}");
 }
 
 /// Otherwise `cargo xtask quick` would compile dependencies a second time.

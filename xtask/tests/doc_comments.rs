@@ -65,7 +65,7 @@ fn doc_comments_say_something() {
     assert!(files > 100, "only {files} files were read");
     assert!(
         empty.is_empty(),
-        "say more, or nothing:\n{}",
+        "expand or remove these comments:\n{}",
         empty.join("\n")
     );
 }

@@ -21,7 +21,7 @@ fn links_of_pages_lead_to_files_and_headings() {
             }
         }
     }
-    assert!(broken.is_empty(), "links to nothing: {broken:#?}");
+    assert!(broken.is_empty(), "broken links: {broken:#?}");
 }
 
 #[test]

@@ -36,7 +36,7 @@ impl EngineDirectory {
 impl Drop for EngineDirectory {
     fn drop(&mut self) {
         if let Err(error) = end_cgroup(&self.cgroup) {
-            eprintln!("left of a test: {error:#}");
+            eprintln!("test cleanup failed: {error:#}");
         }
         unmount_all(self.path());
     }

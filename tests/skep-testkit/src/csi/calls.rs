@@ -215,7 +215,7 @@ impl NodeDriver {
             |call, state, volume| {
                 let is_elsewhere = volume.attached.iter().any(|node| *node != asked.node_id);
                 let is_right = !(volume.is_for_one_node && is_elsewhere);
-                state.expect(is_right, call, "another node has it");
+                state.expect(is_right, call, "it is attached to another node");
                 volume.attached.insert(asked.node_id.clone());
             },
         )?;
@@ -231,7 +231,7 @@ impl NodeDriver {
             |call, state, volume| {
                 let has_it = volume.staged.contains(&asked.node_id)
                     || volume.published.contains(&asked.node_id);
-                state.expect(!has_it, call, "the node has not given it back");
+                state.expect(!has_it, call, "it is still staged or published");
                 volume.attached.remove(&asked.node_id);
             },
         )?;

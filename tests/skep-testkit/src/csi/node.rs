@@ -20,7 +20,7 @@ fn bind(source: &Path, target: &Path) -> Result<(), Status> {
 /// Creates a dummy block device. Major number 240 is reserved for experimental use.
 fn make_device(target: &Path) -> Result<(), Status> {
     let made = mknod(target, SFlag::S_IFBLK, Mode::S_IRWXU, makedev(240, 0));
-    made.map_err(|error| Status::internal(format!("make {}: {error}", target.display())))
+    made.map_err(|error| Status::internal(format!("mknod {}: {error}", target.display())))
 }
 
 /// Removes a mount and its folder, or a device, if they exist.
@@ -66,11 +66,7 @@ impl NodeDriver {
                 state.expect(has_it, call, "it is not attached to this node");
                 state.expect(!state.has_no_staging, call, "this driver stages nothing");
                 let has_context = asked.publish_context.contains_key("device");
-                state.expect(
-                    has_context,
-                    call,
-                    "the context of the attachment is missing",
-                );
+                state.expect(has_context, call, "the publish context is missing");
                 volume.staged.insert(self.node.clone());
             },
         )?;
@@ -93,7 +89,7 @@ impl NodeDriver {
                 state.expect(
                     before.contains(&self.node),
                     call,
-                    "it is not ready for that",
+                    "it is not staged or attached",
                 );
                 volume.published.insert(self.node.clone())
             },

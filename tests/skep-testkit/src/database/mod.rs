@@ -166,7 +166,7 @@ pub fn status(manager: &Host, volume: &str) -> Value {
 pub fn copy_in(cluster: &Lab, status: &Value, state: &str) -> Result<(usize, Value), String> {
     let mut copies = status["Copies"].as_array().into_iter().flatten();
     let copy = copies.find(|copy| copy["State"] == state);
-    let copy = copy.ok_or_else(|| format!("none that is {state:?}: {status}"))?;
+    let copy = copy.ok_or_else(|| format!("no replica in state {state:?}: {status}"))?;
     let index = cluster
         .hosts
         .iter()
@@ -176,10 +176,10 @@ pub fn copy_in(cluster: &Lab, status: &Value, state: &str) -> Result<(usize, Val
 
 /// Waits for a row that was sent after `time`, to a host other than `but`.
 pub fn row_after(writers: &Writers, time: SystemTime, but: Option<usize>) -> Row {
-    eventually("the database takes a row", || {
+    eventually("the database accepts a row", || {
         let mut rows = writers.rows().into_iter();
         let row = rows.find(|row| row.sent > time && Some(row.host) != but);
-        row.ok_or_else(|| "it does not".to_owned())
+        row.ok_or_else(|| "no new row".to_owned())
     })
 }
 
@@ -241,11 +241,11 @@ pub fn await_failover(
         .clone()
         .find(|row| row.acknowledged < copied || row.host != failed)
     {
-        bail!("{row:?} is gone, and the copy is of {moment}");
+        bail!("{row:?} is lost; the replica's snapshot time is {moment}");
     }
     ensure!(
         !writers.saw_two_at_once(),
-        "two databases took rows at once"
+        "two databases accepted writes at once"
     );
     Ok(Loss {
         moment: moment.to_owned(),
@@ -265,7 +265,7 @@ pub fn check_nothing_lost(host: &Host, writers: &Writers, lost: &BTreeSet<u64>) 
     ensure!(gone.is_none(), "{gone:?} is gone");
     ensure!(
         !writers.saw_two_at_once(),
-        "two databases took rows at once"
+        "two databases accepted writes at once"
     );
     Ok(())
 }

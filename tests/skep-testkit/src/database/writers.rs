@@ -81,12 +81,13 @@ impl Writers {
     pub fn await_restart(&self, action: impl FnOnce()) -> usize {
         let before = row_after(self, SystemTime::now(), None);
         action();
-        eventually("the database takes a row after a restart", || {
-            match self.0.rows.lock().last() {
+        eventually(
+            "the database accepts a row after a restart",
+            || match self.0.rows.lock().last() {
                 Some(row) if row.run != before.run => Ok(row.host),
                 last => Err(format!("{last:?}")),
-            }
-        })
+            },
+        )
     }
 
     /// In the order of their acknowledgements.
