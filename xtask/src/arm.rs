@@ -14,7 +14,7 @@ pub const TARGET: &str = "aarch64-unknown-linux-gnu";
 /// Crates whose unit tests can run under emulation.
 const CRATES: [&str; 3] = ["skep-objects", "skep-runtime", "skep-template"];
 /// Tests of system calls that `qemu-user` does not have: `openat2` and `bpf`.
-const LEFT_OUT: [&str; 3] = [
+const SKIPPED: [&str; 3] = [
     "links_never_leave_the_root",
     "a_part_is_within_or_refused",
     "the_kernel_takes_the_program",
@@ -31,13 +31,13 @@ pub fn test() -> Result<()> {
     cargo.args(["test", "--target", TARGET, "--lib"]);
     cargo.args(CRATES.iter().flat_map(|name| ["--package", name]));
     cargo.arg("--");
-    cargo.args(LEFT_OUT.iter().flat_map(|name| ["--skip", name]));
+    cargo.args(SKIPPED.iter().flat_map(|name| ["--skip", name]));
     prepare(&mut cargo)?;
     run(&mut cargo)
 }
 
 /// Runs the tests if the ARM64 standard library is installed. Otherwise reports them as skipped.
-pub fn test_if_at_hand() -> Result<()> {
+pub fn test_if_installed() -> Result<()> {
     if has_library()? {
         return test();
     }
@@ -50,7 +50,7 @@ pub fn test_if_at_hand() -> Result<()> {
 pub fn prepare(cargo: &mut Command) -> Result<()> {
     packages::install_for_arm()?;
     if !has_library()? {
-        cargo.env("RUSTC", debian_s_compiler()?);
+        cargo.env("RUSTC", debian_compiler()?);
     }
     Ok(())
 }
@@ -63,7 +63,7 @@ fn has_library() -> Result<bool> {
 }
 
 /// Downloads the compiler into `target` once, and returns its path.
-fn debian_s_compiler() -> Result<PathBuf> {
+fn debian_compiler() -> Result<PathBuf> {
     let target = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target");
     let folder = target.canonicalize()?.join("debian-rust");
     let program = folder.join("rustc");

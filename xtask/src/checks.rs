@@ -29,7 +29,7 @@ pub fn sources() -> Result<()> {
         run(&mut cargo(&["fmt", "--all", "--check"])).context("`cargo xtask fmt` fixes this")?;
     }
     let mut rules = cargo(&["test", "--quiet", "--package", "xtask"]);
-    compiler::stand_in(&mut rules, Purpose::Lint)?;
+    compiler::set_wrapper(&mut rules, Purpose::Lint)?;
     run(&mut rules)?;
     if !tools::are_usable() {
         return Ok(());

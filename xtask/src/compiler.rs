@@ -54,7 +54,7 @@ pub fn can_lint() -> bool {
 }
 
 /// Makes `cargo` use this program as its rustc wrapper.
-pub fn stand_in(cargo: &mut Command, purpose: Purpose) -> Result<()> {
+pub fn set_wrapper(cargo: &mut Command, purpose: Purpose) -> Result<()> {
     if purpose == Purpose::Lint && !can_lint() {
         return Ok(());
     }

@@ -15,11 +15,11 @@ pub struct Archive<'a> {
 }
 
 impl Archive<'_> {
-    /// Unpacks packages into a folder, with the dependencies that `takes` accepts.
+    /// Unpacks packages into a folder, with the dependencies that `include` accepts.
     pub fn unpack(
         &self,
         packages: &[&str],
-        takes: impl Fn(&str) -> bool,
+        include: impl Fn(&str) -> bool,
         folder: &Path,
     ) -> Result<()> {
         let work = folder.with_extension("work");
@@ -38,17 +38,17 @@ impl Archive<'_> {
         };
         run(&mut apt("apt-get", &["update", "-qq"]))?;
         let mut names: Vec<String> = packages.iter().map(|name| (*name).to_owned()).collect();
-        let mut asked = 0;
-        while let Some(name) = names.get(asked) {
+        let mut resolved = 0;
+        while let Some(name) = names.get(resolved) {
             let output = apt("apt-cache", &["depends", "--important", name]).output()?;
             let text = String::from_utf8(output.stdout)?;
             let words = text.lines().filter_map(|line| line.split_once("Depends: "));
             for (_, dependency) in words {
-                if takes(dependency) && !names.iter().any(|name| name == dependency) {
+                if include(dependency) && !names.iter().any(|name| name == dependency) {
                     names.push(dependency.to_owned());
                 }
             }
-            asked += 1;
+            resolved += 1;
         }
         let download = ["download", "-qq", "-o", "APT::Sandbox::User=root"];
         run(apt("apt-get", &download).args(&names))?;
@@ -84,8 +84,8 @@ impl Archive<'_> {
             "Dir::Etc::sourcelist \"{at}/sources\";\nDir::Etc::sourceparts \"/dev/null\";\n\
              Dir::State::lists \"{at}/lists\";\nDir::Cache \"{at}/cache\";\nDir::State::status \"/dev/null\";\n"
         );
-        for processor in self.architectures {
-            settings += &format!("APT::Architectures:: \"{processor}\";\n");
+        for architecture in self.architectures {
+            settings += &format!("APT::Architectures:: \"{architecture}\";\n");
         }
         Ok(std::fs::write(work.join("settings"), settings)?)
     }

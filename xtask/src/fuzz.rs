@@ -27,7 +27,7 @@ pub fn fuzz(args: &[String]) -> Result<()> {
         .args(["--example", "fuzz"])
         // Rebuilds are rare, so the incremental cache is not worth its disk space.
         .env("CARGO_INCREMENTAL", "0");
-    compiler::stand_in(&mut build, Purpose::Fuzz)?;
+    compiler::set_wrapper(&mut build, Purpose::Fuzz)?;
     run(&mut build)?;
     let fuzzer = compiler::own_path()?
         .with_file_name("examples")

@@ -30,7 +30,7 @@ impl Build {
         let mut rest = Vec::new();
         let mut args = args.iter();
         while let Some(arg) = args.next() {
-            let place = match arg.as_str() {
+            let field = match arg.as_str() {
                 "--profile" => &mut build.profile,
                 "--target" => &mut build.target,
                 _ => {
@@ -38,7 +38,7 @@ impl Build {
                     continue;
                 }
             };
-            place.clone_from(
+            field.clone_from(
                 args.next()
                     .with_context(|| format!("{arg} needs a value"))?,
             );

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, bail};
 use crate::command::run as run_command;
 
 /// Optimised, since thousands of runs cost more than one build.
-const ARTEFACTS: [&str; 7] = [
+const BUILD_ARGS: [&str; 7] = [
     "--release",
     "--package",
     "skep-store",
@@ -26,7 +26,7 @@ pub fn run(args: &[String]) -> Result<()> {
     };
     let cargo = |verb: &[&str]| {
         let mut command = Command::new("cargo");
-        command.args(verb).args(ARTEFACTS);
+        command.args(verb).args(BUILD_ARGS);
         // As strict as a build of the tests.
         command.env("CARGO_PROFILE_RELEASE_DEBUG_ASSERTIONS", "true");
         command.env("CARGO_PROFILE_RELEASE_OVERFLOW_CHECKS", "true");

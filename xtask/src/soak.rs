@@ -50,7 +50,7 @@ pub fn run(args: &[String]) -> Result<()> {
     let old = (!flags.is_empty()).then(build_old_release).transpose()?;
     let soak = |seed: &str| {
         let mut command = cargo(&["test", "--quiet", "--workspace", &tools::runner_argument()?]);
-        compiler::stand_in(&mut command, Purpose::Lint)?;
+        compiler::set_wrapper(&mut command, Purpose::Lint)?;
         command.args(["--test", "daemons", "--", "--nocapture", "under_faults"]);
         command.envs(old.iter().map(|program| ("SKEP_OLD", program)));
         run_command(command.env("SKEP_SEED", seed).env("SKEP_STEPS", &steps))

@@ -3,9 +3,9 @@
 use std::path::Path;
 use std::process::Command;
 
-/// A comment of at most this many words that begins with one of [`POINTERS`] adds nothing to the item's name.
+/// A comment of at most this many words that begins with one of [`PRONOUNS`] adds nothing to the item's name.
 const FEW_WORDS: usize = 5;
-const POINTERS: [&str; 33] = [
+const PRONOUNS: [&str; 33] = [
     "all",
     "another",
     "any",
@@ -92,11 +92,11 @@ fn is_empty(comment: &str) -> bool {
         .next();
     let first = first.unwrap_or_default().to_lowercase();
     let words = comment.split_whitespace().count();
-    words <= FEW_WORDS && !comment.contains('`') && POINTERS.contains(&first.as_str())
+    words <= FEW_WORDS && !comment.contains('`') && PRONOUNS.contains(&first.as_str())
 }
 
 #[test]
-fn what_leads_nowhere_is_found() {
+fn uninformative_comments_are_found() {
     let text =
         "/// Which.\na\n/// All of\n  /// them.\nb\n/// Its label: `a`.\n/// The id of a node.";
     let found = doc_comments(text).into_iter();

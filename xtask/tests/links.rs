@@ -16,7 +16,7 @@ fn links_of_pages_lead_to_files_and_headings() {
     for page in pages {
         let text = fs::read_to_string(&page).unwrap();
         for link in links(&text) {
-            if !link.contains("://") && !leads_somewhere(&page, link) {
+            if !link.contains("://") && !target_exists(&page, link) {
                 broken.push(format!("{link} in {}", page.display()));
             }
         }
@@ -25,7 +25,7 @@ fn links_of_pages_lead_to_files_and_headings() {
 }
 
 #[test]
-fn pages_that_the_code_names_are_there() {
+fn pages_named_in_the_code_exist() {
     let root = root();
     let mut sources = Vec::new();
     for dir in ["crates", "tests", "xtask"] {
@@ -44,7 +44,7 @@ fn pages_that_the_code_names_are_there() {
 }
 
 /// Whether the link's file and heading exist.
-fn leads_somewhere(page: &Path, link: &str) -> bool {
+fn target_exists(page: &Path, link: &str) -> bool {
     let (path, heading) = link.split_once('#').unwrap_or((link, ""));
     let target = match path {
         "" => page.to_owned(),

@@ -57,11 +57,14 @@ fn compare(section: &str, names_in: fn(&str) -> Vec<String>) {
         });
     }
     assert!(missing.is_empty(), "not on the page: {missing:#?}");
-    let idle: Vec<_> = listed
+    let unused: Vec<_> = listed
         .iter()
         .filter(|name| !used.contains(**name))
         .collect();
-    assert!(idle.is_empty(), "on the page, and used nowhere: {idle:?}");
+    assert!(
+        unused.is_empty(),
+        "on the page, and used nowhere: {unused:?}"
+    );
 }
 
 /// Calls `found` for each source file, except tests.
@@ -100,9 +103,9 @@ fn spans(text: &str) -> Vec<String> {
 /// The arguments of each call of a macro.
 fn calls_of<'a>(name: &'a str, text: &'a str) -> impl Iterator<Item = Vec<String>> + 'a {
     let is_letter = |c: char| c.is_alphanumeric() || c == '_';
-    let places = text.match_indices(name);
-    let places = places.filter(move |(at, _)| !text[..*at].ends_with(is_letter));
-    places.map(|(at, _)| arguments(&text[at + name.len()..]))
+    let matches = text.match_indices(name);
+    let matches = matches.filter(move |(at, _)| !text[..*at].ends_with(is_letter));
+    matches.map(|(at, _)| arguments(&text[at + name.len()..]))
 }
 
 /// The arguments of a call, given the text after its opening parenthesis.

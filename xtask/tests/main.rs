@@ -9,7 +9,7 @@ mod edges;
 mod file_lengths;
 mod links;
 mod log_fields;
-mod module_circles;
+mod module_cycles;
 mod named_code;
 mod retired_words;
 mod search_terms;

@@ -65,7 +65,7 @@ fn words(text: &str) -> BTreeSet<String> {
 }
 
 #[test]
-fn blocks_of_code_are_passed_over() {
+fn code_blocks_are_skipped() {
     let text = "a `One::two` b\n```sh\n`three`\n```\n`four.rs`";
     let found: Vec<&str> = quoted(text).collect();
     assert_eq!(found, ["One::two", "four.rs"]);

@@ -11,7 +11,7 @@ from xml.sax.saxutils import escape
 
 BUCKET, SECRET = "backups", "secret"
 files = {}
-is_there = True
+bucket_exists = True
 # The next upload to a folder waits until the test releases it.
 hold = {}
 is_holding, is_released = threading.Event(), threading.Event()
@@ -111,11 +111,11 @@ class Handler(BaseHTTPRequestHandler):
 
     def control(self, action, query):
         """Requests of the test itself."""
-        global is_there
+        global bucket_exists
         prefix = query.get("prefix", "")
         found = [name for name in list(files) if name.startswith(prefix)]
         if action == "remove":
-            is_there = False
+            bucket_exists = False
         elif action == "delete":
             for name in found:
                 del files[name]
@@ -150,7 +150,7 @@ class Handler(BaseHTTPRequestHandler):
         if not self.is_signed(url, content):
             return self.refuse(403, "SignatureDoesNotMatch")
         bucket, _, name = unquote(url.path).lstrip("/").partition("/")
-        if bucket != BUCKET or not is_there:
+        if bucket != BUCKET or not bucket_exists:
             return self.refuse(404, "NoSuchBucket")
         query = dict(parse_qsl(url.query, True))
         if "location" in query:

@@ -139,14 +139,14 @@ const GROUP: &str = "root:x:0:\nnogroup:x:65534:\n";
 
 struct Archive {
     tar: tar::Builder<Vec<u8>>,
-    made: BTreeSet<PathBuf>,
+    added: BTreeSet<PathBuf>,
 }
 
 impl Archive {
     fn new() -> Self {
         Self {
             tar: tar::Builder::new(Vec::new()),
-            made: BTreeSet::new(),
+            added: BTreeSet::new(),
         }
     }
 
@@ -179,7 +179,7 @@ impl Archive {
             .filter(|word| word.starts_with('/'))
         {
             let name = word.trim_start_matches('/').to_owned();
-            if self.made.insert(PathBuf::from(&name)) {
+            if self.added.insert(PathBuf::from(&name)) {
                 let content = fs::read(word).with_context(|| format!("read {word}"))?;
                 self.append(&name, &content, 0o755)?;
             }
@@ -210,7 +210,7 @@ impl Archive {
 
     fn directory(&mut self, name: &str) -> Result<()> {
         let path = PathBuf::from(name);
-        if !self.made.insert(path.clone()) {
+        if !self.added.insert(path.clone()) {
             return Ok(());
         }
         if let Some(dir) = path

@@ -31,7 +31,7 @@ pub struct Failure {
 
 #[derive(Debug)]
 struct Shared {
-    born: Instant,
+    started: Instant,
     stop: AtomicBool,
     answered: AtomicU64,
     failures: Mutex<Vec<Failure>>,
@@ -47,7 +47,7 @@ impl Load {
     pub fn new() -> Self {
         Self {
             shared: Arc::new(Shared {
-                born: Instant::now(),
+                started: Instant::now(),
                 stop: AtomicBool::default(),
                 answered: AtomicU64::default(),
                 failures: Mutex::default(),
@@ -71,7 +71,7 @@ impl Load {
                 if shared.stop.load(Ordering::Relaxed) {
                     return;
                 }
-                shared.ask(*address);
+                shared.send_request(*address);
                 std::thread::sleep(REQUEST_PAUSE);
             }
         }));
@@ -110,10 +110,10 @@ impl Drop for Load {
 }
 
 impl Shared {
-    fn ask(&self, address: SocketAddr) {
+    fn send_request(&self, address: SocketAddr) {
         let began = Instant::now();
-        let mut own = None;
-        let said = match exchange(address, &mut own) {
+        let mut local = None;
+        let reason = match exchange(address, &mut local) {
             Ok(answer) if answer.starts_with(b"HTTP/1.1 200") => {
                 self.answered.fetch_add(1, Ordering::Relaxed);
                 return;
@@ -124,10 +124,10 @@ impl Shared {
             }
             Err(error) => error.to_string(),
         };
-        let (at, took) = (began.duration_since(self.born), began.elapsed());
-        let from = own.map_or("not connected".to_owned(), |own| format!("from {own}"));
-        let text = format!("{address} {from}: {said}; began at {at:.3?}, took {took:.3?}");
-        self.fail(began, own.is_some(), text);
+        let (at, took) = (began.duration_since(self.started), began.elapsed());
+        let from = local.map_or("not connected".to_owned(), |local| format!("from {local}"));
+        let text = format!("{address} {from}: {reason}; began at {at:.3?}, took {took:.3?}");
+        self.fail(began, local.is_some(), text);
     }
 
     fn fail(&self, began: Instant, connected: bool, text: String) {
@@ -141,10 +141,10 @@ impl Shared {
     }
 }
 
-/// Sends one request. Sets `own` to the local address once connected.
-fn exchange(address: SocketAddr, own: &mut Option<SocketAddr>) -> std::io::Result<Vec<u8>> {
+/// Sends one request. Sets `local` to the local address once connected.
+fn exchange(address: SocketAddr, local: &mut Option<SocketAddr>) -> std::io::Result<Vec<u8>> {
     let mut stream = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT)?;
-    *own = Some(stream.local_addr()?);
+    *local = Some(stream.local_addr()?);
     stream.set_read_timeout(Some(READ_TIMEOUT))?;
     stream.write_all(b"GET / HTTP/1.1\r\nHost: load\r\nConnection: close\r\n\r\n")?;
     let mut answer = Vec::new();

@@ -31,9 +31,9 @@ pub fn full(args: &[String]) -> Result<()> {
     run_whole(Tier::Full)?;
     // nextest does not run the examples in documentation comments.
     let mut examples = cargo(&["test", "--quiet", "--doc"]);
-    compiler::stand_in(&mut examples, Purpose::Lint)?;
+    compiler::set_wrapper(&mut examples, Purpose::Lint)?;
     run(examples.args(Selection::all().arguments()))?;
-    arm::test_if_at_hand()
+    arm::test_if_installed()
 }
 
 /// `cargo xtask bench latency`.

@@ -129,7 +129,7 @@ impl Nextest {
             .args(selection.arguments())
             .current_dir(repository());
         remove_package_variables(&mut command);
-        compiler::stand_in(&mut command, Purpose::Lint)?;
+        compiler::set_wrapper(&mut command, Purpose::Lint)?;
         Ok(command)
     }
 }

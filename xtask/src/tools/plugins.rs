@@ -6,7 +6,7 @@ use super::path;
 use crate::debian::Archive;
 
 const PACKAGES: [&str; 2] = ["docker-buildx", "docker-compose"];
-const INSIDE: &str = "usr/libexec/docker/cli-plugins";
+const PLUGIN_DIR: &str = "usr/libexec/docker/cli-plugins";
 
 pub fn install(release: &str, folder: &str) -> Result<()> {
     let plugins = path("docker-plugins").join(folder);
@@ -18,7 +18,7 @@ pub fn install(release: &str, folder: &str) -> Result<()> {
     archive.unpack(&PACKAGES, |_| false, &unpacked)?;
     std::fs::create_dir_all(&plugins)?;
     for name in PACKAGES {
-        let from = unpacked.join(INSIDE).join(name);
+        let from = unpacked.join(PLUGIN_DIR).join(name);
         std::fs::copy(&from, plugins.join(name))
             .with_context(|| format!("{name} has no {}", from.display()))?;
     }

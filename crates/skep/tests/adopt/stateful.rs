@@ -14,7 +14,7 @@ fn a_database_on_a_worker_closes_its_files_and_returns_to_its_volume() {
     swarm.join(1, "worker");
     let flags = "--stop-grace-period 60s --restart-condition on-failure --mount src=data,dst=/data --mount dst=/cache";
     let line = format!("service create -d --name db {flags} {} sh -c", swarm.image);
-    swarm.fed(&line.split(' ').chain([STORE]).collect::<Vec<_>>(), b"");
+    swarm.docker_with_stdin(&line.split(' ').chain([STORE]).collect::<Vec<_>>(), b"");
     swarm.await_tasks(0);
     swarm.docker(
         0,
@@ -54,7 +54,7 @@ fn a_task_that_keeps_failing_and_a_port_that_stays_closed_fail_the_migration() {
             "{create} -d --init --mount src=data,dst=/data {} sh -c",
             swarm.image
         );
-        swarm.fed(
+        swarm.docker_with_stdin(
             &line
                 .split(' ')
                 .chain([&script, &create[..3]])
@@ -81,7 +81,7 @@ fn a_task_with_a_volume_gets_its_stop_signal_once() {
         "service create -d --stop-grace-period 3s --mount src=data,dst=/data {} sh -c",
         swarm.image
     );
-    swarm.fed(&line.split(' ').chain([script]).collect::<Vec<_>>(), b"");
+    swarm.docker_with_stdin(&line.split(' ').chain([script]).collect::<Vec<_>>(), b"");
     swarm.await_tasks(0);
     let said = swarm.adoption(0, &[]).output().unwrap();
     assert!(said.status.success(), "{said:?}");

@@ -11,8 +11,8 @@ const TALK: &str = "cat /run/secrets/word /saying; trap 'exit 0' TERM; sleep 999
 impl SwarmHosts {
     /// Six services with everything that a swarm has.
     fn make_services(&self) {
-        self.fed(&["secret", "create", "word", "-"], b"hush\n");
-        self.fed(&["config", "create", "saying", "-"], b"hello\n");
+        self.docker_with_stdin(&["secret", "create", "word", "-"], b"hush\n");
+        self.docker_with_stdin(&["config", "create", "saying", "-"], b"hello\n");
         self.docker(0, "network create -d overlay --label a=b front");
         self.docker(0, "network create -d overlay --subnet 10.77.0.0/24 back");
         let services = [
@@ -28,7 +28,7 @@ impl SwarmHosts {
             let line = format!("service create -d --name {service} {given} {}", self.image);
             let mut words: Vec<&str> = line.split(' ').collect();
             words.extend(["sh", "-c", TALK]);
-            self.fed(&words, b"");
+            self.docker_with_stdin(&words, b"");
         }
     }
 

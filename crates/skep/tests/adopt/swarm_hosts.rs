@@ -65,7 +65,7 @@ impl SwarmHosts {
             });
         }
         let busybox = images::busybox().unwrap();
-        hosts.fed(&["import", "-", &hosts.image], &busybox);
+        hosts.docker_with_stdin(&["import", "-", &hosts.image], &busybox);
         hosts.docker(0, &format!("push {}", hosts.image));
         hosts
     }
@@ -104,7 +104,7 @@ impl SwarmHosts {
     }
 
     /// Runs Docker's command line on the first host, with `input` on stdin.
-    pub fn fed(&self, words: &[&str], input: &[u8]) {
+    pub fn docker_with_stdin(&self, words: &[&str], input: &[u8]) {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), input).unwrap();
         let mut command = self.command(0, words);

@@ -37,7 +37,7 @@ impl SwarmHosts {
     fn make_answering_services(&self) {
         let image = self.image.replace("busybox", "answer");
         let files = images::scripts(&[("www/cgi-bin/index.cgi", ANSWER)]).unwrap();
-        self.fed(&["import", "-", &image], &files);
+        self.docker_with_stdin(&["import", "-", &image], &files);
         self.docker(0, &format!("push {image}"));
         self.docker(0, "network create -d overlay front");
         self.docker(0, "network create -d overlay back");

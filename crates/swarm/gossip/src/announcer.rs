@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use prost::Message as _;
 use ring::digest::{SHA256, digest};
 
-use crate::database::{Database, Place};
+use crate::database::{Database, EntryKey};
 use crate::record::{EndpointRecord, PeerRecord};
 
 pub(crate) const PEERS: &str = "overlay_peer_table";
@@ -66,8 +66,9 @@ impl Announcer {
     }
 
     /// Others have something else under this key, which an earlier run of this member may have said.
-    pub fn dispute(&mut self, now: Instant, place: &Place, database: &mut Database) {
-        let is_it = |(_, announced): &(&(String, String), &Announced)| announced.key == place.key;
+    pub fn dispute(&mut self, now: Instant, entry_key: &EntryKey, database: &mut Database) {
+        let is_it =
+            |(_, announced): &(&(String, String), &Announced)| announced.key == entry_key.key;
         let id = self.announced.iter().find(is_it).map(|(id, _)| id.clone());
         if let Some(id) = id {
             self.retire(now, &id, database);
@@ -87,7 +88,7 @@ impl Announcer {
     fn delete(&self, now: Instant, id: &(String, String), key: &str, database: &mut Database) {
         // The endpoint record is withdrawn first: no traffic may be sent to an address without a node.
         for table in [ENDPOINTS, PEERS] {
-            database.delete(now, place(&id.0, table, key));
+            database.delete(now, entry_key(&id.0, table, key));
         }
     }
 
@@ -138,14 +139,14 @@ impl Announcer {
         };
         self.paused.remove(id);
         let key = self.key(id, generation);
-        let peers = place(&id.0, PEERS, &key);
+        let peers = entry_key(&id.0, PEERS, &key);
         database.set(now, peers, endpoint.peer.encode_to_vec());
         // An endpoint that was never in use has nothing to be disabled.
         let was_there = self.announced.get(id).is_some_and(|it| it.record.is_some());
         let record = endpoint.record.clone();
         let record = record.filter(|record| was_there || !record.is_disabled);
         if let Some(record) = &record {
-            let endpoints = place(&id.0, ENDPOINTS, &key);
+            let endpoints = entry_key(&id.0, ENDPOINTS, &key);
             database.set(now, endpoints, record.encode_to_vec());
         }
         let announced = Announced {
@@ -164,8 +165,8 @@ impl Announcer {
     }
 }
 
-fn place(network: &str, table: &str, key: &str) -> Place {
-    Place {
+fn entry_key(network: &str, table: &str, key: &str) -> EntryKey {
+    EntryKey {
         network: network.to_owned(),
         table: table.to_owned(),
         key: key.to_owned(),
@@ -255,8 +256,10 @@ mod tests {
         fn there(&self) -> Vec<(String, bool)> {
             let entries = self.database.entries_of("n");
             let there = entries.filter(|(_, entry)| entry.deleted_until.is_none());
-            let short = |place: &Place| (place.key[..4].to_owned(), place.table == ENDPOINTS);
-            there.map(|(place, _)| short(place)).collect()
+            let short = |entry_key: &EntryKey| {
+                (entry_key.key[..4].to_owned(), entry_key.table == ENDPOINTS)
+            };
+            there.map(|(entry_key, _)| short(entry_key)).collect()
         }
     }
 

@@ -16,7 +16,7 @@ macro_rules! route {
         let mut request = $request;
         $(
             let driver = $driver.clone();
-            request = match answer(request, move |asked| driver.$method(asked)).await {
+            request = match answer(request, move |message| driver.$method(message)).await {
                 Ok(response) => return response,
                 Err(other) => other,
             };
@@ -27,8 +27,8 @@ macro_rules! route {
 }
 
 impl State {
-    pub(super) fn expect(&mut self, is_right: bool, call: &str, why: &str) {
-        if !is_right {
+    pub(super) fn expect(&mut self, is_valid: bool, call: &str, why: &str) {
+        if !is_valid {
             self.faults.push(format!("{call}: {why}"));
         }
     }
@@ -47,8 +47,8 @@ pub(super) fn capabilities(numbers: &[i32]) -> Vec<csi::RpcCapability> {
 impl NodeDriver {
     pub(super) async fn route(&self, request: Request<Incoming>) -> Response<Body> {
         route!(self, request,
-            info services controller_can create delete attach detach expand snapshot delete_snapshot
-            node_info node_can stage publish expand_mounted unpublish unstage)
+            info services controller_capabilities create delete attach detach expand snapshot delete_snapshot
+            node_info node_capabilities stage publish expand_mounted unpublish unstage)
     }
 
     /// Records a call, and runs `act` on its volume.
@@ -115,42 +115,47 @@ impl NodeDriver {
         state.traits.is_local.then_some(csi::Topology { segments })
     }
 
-    fn controller_can(
+    fn controller_capabilities(
         &self,
         _: csi::ControllerGetCapabilitiesRequest,
     ) -> Result<csi::ControllerGetCapabilitiesResponse, Status> {
-        use csi::ControllerRpc as Can;
+        use csi::ControllerRpc as Rpc;
         let all = [
-            Can::CreateDeleteVolume,
-            Can::PublishUnpublishVolume,
+            Rpc::CreateDeleteVolume,
+            Rpc::PublishUnpublishVolume,
             match self.shared.state.lock().traits.expands_on_node_only {
-                true => Can::Unknown,
-                false => Can::ExpandVolume,
+                true => Rpc::Unknown,
+                false => Rpc::ExpandVolume,
             },
-            Can::CreateDeleteSnapshot,
-            Can::CloneVolume,
+            Rpc::CreateDeleteSnapshot,
+            Rpc::CloneVolume,
         ];
         Ok(csi::ControllerGetCapabilitiesResponse {
             capabilities: capabilities(&all.map(|rpc| rpc as i32)),
         })
     }
 
-    fn create(&self, asked: csi::CreateVolumeRequest) -> Result<csi::CreateVolumeResponse, Status> {
-        if asked.secrets.get("password").map(String::as_str) != Some("let me in") {
+    fn create(
+        &self,
+        request: csi::CreateVolumeRequest,
+    ) -> Result<csi::CreateVolumeResponse, Status> {
+        if request.secrets.get("password").map(String::as_str) != Some("let me in") {
             return Err(Status::unauthenticated("wrong password"));
         }
-        if asked.parameters.get("full") == Some(&self.node) {
+        if request.parameters.get("full") == Some(&self.node) {
             return Err(Status::resource_exhausted("no space"));
         }
         let mut state = self.shared.state.lock();
         state.calls.push(format!("{} CreateVolume", self.node));
-        let source = asked.volume_content_source.as_ref();
+        let source = request.volume_content_source.as_ref();
         let home = source.and_then(|it| state.snapshots.get(&it.snapshot.as_ref()?.id)?.as_ref());
         if home.is_some_and(|it| *it != self.node) {
             return Err(Status::not_found("the snapshot is on another node"));
         }
-        let capacity_bytes = asked.capacity_range.map_or(0, |range| range.required_bytes);
-        let mode = asked
+        let capacity_bytes = request
+            .capacity_range
+            .map_or(0, |range| range.required_bytes);
+        let mode = request
             .volume_capabilities
             .first()
             .and_then(|c| c.access_mode);
@@ -158,23 +163,23 @@ impl NodeDriver {
         let known = state
             .volumes
             .iter()
-            .find(|(_, volume)| volume.name == asked.name);
+            .find(|(_, volume)| volume.name == request.name);
         let id = match known {
             Some((id, _)) => id.clone(),
             None => {
-                state.made += 1;
-                let id = format!("folder-{}", state.made);
+                state.created += 1;
+                let id = format!("folder-{}", state.created);
                 let folder = self.shared.folder.join(&id);
-                let source = asked.volume_content_source;
+                let source = request.volume_content_source;
                 match source.and_then(|source| source.snapshot.or(source.volume)) {
                     Some(source) => copy_files(&self.shared.folder.join(source.id), &folder)?,
                     None => std::fs::create_dir_all(folder)?,
                 }
                 let volume = Volume {
-                    name: asked.name,
+                    name: request.name,
                     home: state.traits.is_local.then(|| self.node.clone()),
                     capacity_bytes,
-                    is_for_one_node: mode == Some(csi::Mode::SingleNodeWriter),
+                    is_single_node: mode == Some(csi::Mode::SingleNodeWriter),
                     ..Volume::default()
                 };
                 state.volumes.insert(id.clone(), volume);
@@ -191,8 +196,8 @@ impl NodeDriver {
         })
     }
 
-    fn delete(&self, asked: csi::DeleteVolumeRequest) -> Result<csi::Done, Status> {
-        let id = asked.volume_id;
+    fn delete(&self, request: csi::DeleteVolumeRequest) -> Result<csi::Done, Status> {
+        let id = request.volume_id;
         // Deletion is idempotent.
         if !self.shared.state.lock().volumes.contains_key(&id) {
             return Ok(csi::Done {});
@@ -207,32 +212,32 @@ impl NodeDriver {
 
     fn attach(
         &self,
-        asked: csi::ControllerPublishVolumeRequest,
+        request: csi::ControllerPublishVolumeRequest,
     ) -> Result<csi::ControllerPublishVolumeResponse, Status> {
         self.with(
             "ControllerPublishVolume",
-            &asked.volume_id,
+            &request.volume_id,
             |call, state, volume| {
-                let is_elsewhere = volume.attached.iter().any(|node| *node != asked.node_id);
-                let is_right = !(volume.is_for_one_node && is_elsewhere);
-                state.expect(is_right, call, "it is attached to another node");
-                volume.attached.insert(asked.node_id.clone());
+                let is_elsewhere = volume.attached.iter().any(|node| *node != request.node_id);
+                let is_valid = !(volume.is_single_node && is_elsewhere);
+                state.expect(is_valid, call, "it is attached to another node");
+                volume.attached.insert(request.node_id.clone());
             },
         )?;
         Ok(csi::ControllerPublishVolumeResponse {
-            publish_context: [("device".to_owned(), asked.volume_id)].into(),
+            publish_context: [("device".to_owned(), request.volume_id)].into(),
         })
     }
 
-    fn detach(&self, asked: csi::ControllerUnpublishVolumeRequest) -> Result<csi::Done, Status> {
+    fn detach(&self, request: csi::ControllerUnpublishVolumeRequest) -> Result<csi::Done, Status> {
         self.with(
             "ControllerUnpublishVolume",
-            &asked.volume_id,
+            &request.volume_id,
             |call, state, volume| {
-                let has_it = volume.staged.contains(&asked.node_id)
-                    || volume.published.contains(&asked.node_id);
+                let has_it = volume.staged.contains(&request.node_id)
+                    || volume.published.contains(&request.node_id);
                 state.expect(!has_it, call, "it is still staged or published");
-                volume.attached.remove(&asked.node_id);
+                volume.attached.remove(&request.node_id);
             },
         )?;
         Ok(csi::Done {})
@@ -240,12 +245,14 @@ impl NodeDriver {
 
     fn expand(
         &self,
-        asked: csi::ControllerExpandVolumeRequest,
+        request: csi::ControllerExpandVolumeRequest,
     ) -> Result<csi::ControllerExpandVolumeResponse, Status> {
-        let wanted = asked.capacity_range.map_or(0, |range| range.required_bytes);
+        let wanted = request
+            .capacity_range
+            .map_or(0, |range| range.required_bytes);
         self.with(
             "ControllerExpandVolume",
-            &asked.volume_id,
+            &request.volume_id,
             |call, state, volume| {
                 state.expect(
                     !state.traits.expands_on_node_only,

@@ -35,7 +35,7 @@ pub(crate) struct Shared {
 pub(crate) struct State {
     volumes: BTreeMap<String, Volume>,
     /// The number of volumes created so far.
-    made: usize,
+    created: usize,
     /// By id, which is also the folder's name, with their node if the storage is local.
     snapshots: BTreeMap<String, Option<String>>,
     /// The drivers mount volumes in one step.
@@ -64,7 +64,7 @@ pub struct Traits {
 pub(crate) struct Volume {
     name: String,
     capacity_bytes: i64,
-    is_for_one_node: bool,
+    is_single_node: bool,
     /// The node of a local volume.
     home: Option<String>,
     has_grown: bool,

@@ -19,8 +19,8 @@ fn bind(source: &Path, target: &Path) -> Result<(), Status> {
 
 /// Creates a dummy block device. Major number 240 is reserved for experimental use.
 fn make_device(target: &Path) -> Result<(), Status> {
-    let made = mknod(target, SFlag::S_IFBLK, Mode::S_IRWXU, makedev(240, 0));
-    made.map_err(|error| Status::internal(format!("mknod {}: {error}", target.display())))
+    let created = mknod(target, SFlag::S_IFBLK, Mode::S_IRWXU, makedev(240, 0));
+    created.map_err(|error| Status::internal(format!("mknod {}: {error}", target.display())))
 }
 
 /// Removes a mount and its folder, or a device, if they exist.
@@ -44,7 +44,7 @@ impl NodeDriver {
         })
     }
 
-    pub(super) fn node_can(
+    pub(super) fn node_capabilities(
         &self,
         _: csi::NodeGetCapabilitiesRequest,
     ) -> Result<csi::NodeGetCapabilitiesResponse, Status> {
@@ -57,15 +57,15 @@ impl NodeDriver {
         })
     }
 
-    pub(super) fn stage(&self, asked: csi::NodeStageVolumeRequest) -> Result<csi::Done, Status> {
+    pub(super) fn stage(&self, request: csi::NodeStageVolumeRequest) -> Result<csi::Done, Status> {
         self.with(
             "NodeStageVolume",
-            &asked.volume_id,
+            &request.volume_id,
             |call, state, volume| {
                 let has_it = volume.attached.contains(&self.node);
                 state.expect(has_it, call, "it is not attached to this node");
                 state.expect(!state.has_no_staging, call, "this driver stages nothing");
-                let has_context = asked.publish_context.contains_key("device");
+                let has_context = request.publish_context.contains_key("device");
                 state.expect(has_context, call, "the publish context is missing");
                 volume.staged.insert(self.node.clone());
             },
@@ -75,11 +75,11 @@ impl NodeDriver {
 
     pub(super) fn publish(
         &self,
-        asked: csi::NodePublishVolumeRequest,
+        request: csi::NodePublishVolumeRequest,
     ) -> Result<csi::Done, Status> {
         let is_new = self.with(
             "NodePublishVolume",
-            &asked.volume_id,
+            &request.volume_id,
             |call, state, volume| {
                 let before = if state.has_no_staging {
                     &volume.attached
@@ -94,30 +94,34 @@ impl NodeDriver {
                 volume.published.insert(self.node.clone())
             },
         )?;
-        if is_new && asked.volume_capability.is_some_and(|it| it.block.is_some()) {
-            make_device(Path::new(&asked.target_path))?;
+        if is_new
+            && request
+                .volume_capability
+                .is_some_and(|it| it.block.is_some())
+        {
+            make_device(Path::new(&request.target_path))?;
         } else if is_new {
-            let source = self.shared.folder.join(&asked.volume_id);
-            bind(&source, Path::new(&asked.target_path))?;
+            let source = self.shared.folder.join(&request.volume_id);
+            bind(&source, Path::new(&request.target_path))?;
         }
         Ok(csi::Done {})
     }
 
     pub(super) fn expand_mounted(
         &self,
-        asked: csi::NodeExpandVolumeRequest,
+        request: csi::NodeExpandVolumeRequest,
     ) -> Result<csi::NodeExpandVolumeResponse, Status> {
         if self.shared.state.lock().traits.fails_to_expand_on_node {
             return Err(Status::internal("the disk is full"));
         }
         self.with(
             "NodeExpandVolume",
-            &asked.volume_id,
+            &request.volume_id,
             |call, state, volume| {
                 let has_it =
                     volume.staged.contains(&self.node) || volume.published.contains(&self.node);
                 state.expect(has_it, call, "it is not staged");
-                let wanted = asked.capacity_range.map_or(0, |it| it.required_bytes);
+                let wanted = request.capacity_range.map_or(0, |it| it.required_bytes);
                 let is_due = match state.traits.expands_on_node_only {
                     true => wanted > volume.capacity_bytes,
                     false => volume.has_grown && wanted == volume.capacity_bytes,
@@ -126,7 +130,7 @@ impl NodeDriver {
             },
         )?;
         let mebibytes =
-            (asked.capacity_range.map_or(0, |it| it.required_bytes) + (1 << 20) - 1) >> 20;
+            (request.capacity_range.map_or(0, |it| it.required_bytes) + (1 << 20) - 1) >> 20;
         Ok(csi::NodeExpandVolumeResponse {
             capacity_bytes: mebibytes << 20,
         })
@@ -134,22 +138,22 @@ impl NodeDriver {
 
     pub(super) fn unpublish(
         &self,
-        asked: csi::NodeUnpublishVolumeRequest,
+        request: csi::NodeUnpublishVolumeRequest,
     ) -> Result<csi::Done, Status> {
-        self.with("NodeUnpublishVolume", &asked.volume_id, |_, _, volume| {
+        self.with("NodeUnpublishVolume", &request.volume_id, |_, _, volume| {
             volume.published.remove(&self.node);
         })?;
-        unbind(&asked.target_path)?;
+        unbind(&request.target_path)?;
         Ok(csi::Done {})
     }
 
     pub(super) fn unstage(
         &self,
-        asked: csi::NodeUnstageVolumeRequest,
+        request: csi::NodeUnstageVolumeRequest,
     ) -> Result<csi::Done, Status> {
         self.with(
             "NodeUnstageVolume",
-            &asked.volume_id,
+            &request.volume_id,
             |call, state, volume| {
                 let is_in_use = volume.published.contains(&self.node);
                 state.expect(!is_in_use, call, "it is still published");

@@ -25,8 +25,8 @@ impl NodeDriver {
     async fn respond(&self, request: Request<Incoming>) -> Response<Body> {
         let path = request.uri().path().to_owned();
         let response = self.route(request).await;
-        let is_meant = |method: &mut String| path.rsplit('/').next() == Some(method);
-        let withheld = self.shared.state.lock().withheld.take_if(is_meant);
+        let is_requested = |method: &mut String| path.rsplit('/').next() == Some(method);
+        let withheld = self.shared.state.lock().withheld.take_if(is_requested);
         match withheld {
             Some(_) => std::future::pending().await,
             None => response,

@@ -19,12 +19,12 @@ pub(super) fn copy_files(from: &Path, to: &Path) -> std::io::Result<()> {
 impl NodeDriver {
     pub(super) fn snapshot(
         &self,
-        asked: csi::CreateSnapshotRequest,
+        request: csi::CreateSnapshotRequest,
     ) -> Result<csi::CreateSnapshotResponse, Status> {
-        let pool = asked.parameters.get("pool").map_or("", String::as_str);
+        let pool = request.parameters.get("pool").map_or("", String::as_str);
         let (source, id) = (
-            asked.source_volume_id,
-            format!("{pool}@snapshot-{}", asked.name),
+            request.source_volume_id,
+            format!("{pool}@snapshot-{}", request.name),
         );
         let is_new = self.with("CreateSnapshot", &source, |_, state, volume| {
             state
@@ -46,17 +46,17 @@ impl NodeDriver {
 
     pub(super) fn delete_snapshot(
         &self,
-        asked: csi::DeleteSnapshotRequest,
+        request: csi::DeleteSnapshotRequest,
     ) -> Result<csi::Done, Status> {
         if self
             .shared
             .state
             .lock()
             .snapshots
-            .remove(&asked.snapshot_id)
+            .remove(&request.snapshot_id)
             .is_some()
         {
-            std::fs::remove_dir_all(self.shared.folder.join(asked.snapshot_id))?;
+            std::fs::remove_dir_all(self.shared.folder.join(request.snapshot_id))?;
         }
         Ok(csi::Done {})
     }

@@ -18,16 +18,16 @@ impl Client {
         let stream = TcpStream::connect_timeout(&(address, port).into(), CONNECT_TIMEOUT)?;
         stream.set_read_timeout(Some(ANSWER_TIMEOUT))?;
         let mut client = Self(BufReader::new(stream));
-        client.ask(b"", b"\0\x03\0\0user\0postgres\0\0")?;
+        client.exchange(b"", b"\0\x03\0\0user\0postgres\0\0")?;
         Ok(client)
     }
 
     /// The first column of each row.
     pub fn query(&mut self, sql: &str) -> Result<Vec<String>> {
-        self.ask(b"Q", format!("{sql}\0").as_bytes())
+        self.exchange(b"Q", format!("{sql}\0").as_bytes())
     }
 
-    fn ask(&mut self, kind: &[u8], body: &[u8]) -> Result<Vec<String>> {
+    fn exchange(&mut self, kind: &[u8], body: &[u8]) -> Result<Vec<String>> {
         let length = u32::try_from(body.len() + 4)?.to_be_bytes();
         self.0
             .get_mut()

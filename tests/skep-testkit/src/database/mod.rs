@@ -53,9 +53,9 @@ pub fn programs() -> Result<PathBuf> {
 
 /// The container's bind mounts, as `SOURCE:TARGET:ro`.
 pub fn binds() -> Vec<String> {
-    let there = ["/usr", "/lib", "/lib64"].into_iter();
-    let there = there.filter(|path| Path::new(path).exists());
-    there.map(|path| format!("{path}:{path}:ro")).collect()
+    let present = ["/usr", "/lib", "/lib64"].into_iter();
+    let present = present.filter(|path| Path::new(path).exists());
+    present.map(|path| format!("{path}:{path}:ro")).collect()
 }
 
 /// Imports the image on every host.
@@ -130,9 +130,9 @@ pub fn query(host: &Host, sql: &str) -> Result<Vec<String>> {
 /// The same for another published port.
 pub fn query_at(host: &Host, port: u16, sql: &str) -> Result<Vec<String>> {
     let (namespace, address) = (&host.namespace, host.address);
-    let ask = || enter(namespace).and_then(|()| Client::connect(address, port)?.query(sql));
-    let asked = std::thread::scope(|scope| scope.spawn(ask).join());
-    asked.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    let run = || enter(namespace).and_then(|()| Client::connect(address, port)?.query(sql));
+    let result = std::thread::scope(|scope| scope.spawn(run).join());
+    result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
 /// The ids of all rows, after the database has checked its table and index against each other and their checksums.
@@ -174,11 +174,11 @@ pub fn copy_in(cluster: &Lab, status: &Value, state: &str) -> Result<(usize, Val
     Ok((index.ok_or("an unknown host")?, copy.clone()))
 }
 
-/// Waits for a row that was sent after `time`, to a host other than `but`.
-pub fn row_after(writers: &Writers, time: SystemTime, but: Option<usize>) -> Row {
+/// Waits for a row that was sent after `time`, to a host other than `except`.
+pub fn row_after(writers: &Writers, time: SystemTime, except: Option<usize>) -> Row {
     eventually("the database accepts a row", || {
         let mut rows = writers.rows().into_iter();
-        let row = rows.find(|row| row.sent > time && Some(row.host) != but);
+        let row = rows.find(|row| row.sent > time && Some(row.host) != except);
         row.ok_or_else(|| "no new row".to_owned())
     })
 }
@@ -233,10 +233,10 @@ pub fn await_failover(
     )?;
     let copied = UNIX_EPOCH + Duration::from_secs_f64(seconds.concat().parse()?);
     let acknowledged = writers.rows();
-    let there = checked_rows(host)?;
+    let present = checked_rows(host)?;
     let gone = acknowledged
         .iter()
-        .filter(|it| !there.contains(&it.id) && !lost.contains(&it.id));
+        .filter(|it| !present.contains(&it.id) && !lost.contains(&it.id));
     if let Some(row) = gone
         .clone()
         .find(|row| row.acknowledged < copied || row.host != failed)
@@ -258,10 +258,10 @@ pub fn await_failover(
 /// Checks that the database on a host is intact, and has every acknowledged row except those in `lost`.
 pub fn check_nothing_lost(host: &Host, writers: &Writers, lost: &BTreeSet<u64>) -> Result<()> {
     let acknowledged = writers.rows();
-    let there = checked_rows_at(host, writers.port())?;
+    let present = checked_rows_at(host, writers.port())?;
     let gone = acknowledged
         .iter()
-        .find(|it| !there.contains(&it.id) && !lost.contains(&it.id));
+        .find(|it| !present.contains(&it.id) && !lost.contains(&it.id));
     ensure!(gone.is_none(), "{gone:?} is gone");
     ensure!(
         !writers.saw_two_at_once(),

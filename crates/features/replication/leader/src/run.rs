@@ -35,7 +35,7 @@ struct Planner {
 }
 
 /// The swarm's state as it concerns one volume.
-struct Around<'a> {
+struct PlanContext<'a> {
     planner: &'a Planner,
     view: &'a View,
     name: &'a str,
@@ -157,7 +157,7 @@ impl Planner {
             is_removed: volume.pending_delete,
             task: task.map(|task| (task.id.as_str(), task.node_id.as_str())),
             reports: &self.copies.reports(id),
-            swarm: &Around {
+            swarm: &PlanContext {
                 planner: self,
                 view,
                 name: volume.name(),
@@ -228,7 +228,7 @@ pub(super) fn write(tx: &mut Tx, id: &str, replica_set: &ReplicaSet) -> Result<(
     Ok(())
 }
 
-impl Surroundings for Around<'_> {
+impl Surroundings for PlanContext<'_> {
     fn node(&self, id: &str) -> Option<NodeFacts> {
         let node = self.view.node(id)?;
         let away = self.planner.away.get(id);

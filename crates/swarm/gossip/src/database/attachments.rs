@@ -39,7 +39,7 @@ impl Database {
         let left: Vec<String> = self.own.keys().cloned().collect();
         for network in left.iter().filter(|network| !wanted.contains(*network)) {
             self.own.remove(network);
-            self.drop_entries(|place, _| place.network == *network);
+            self.drop_entries(|entry_key, _| entry_key.network == *network);
             self.tell_attachment(network, LEAVE);
         }
         for network in wanted {
@@ -141,7 +141,9 @@ impl Database {
         self.pass_on(event);
         if is_leaving {
             let (network, member) = (&event.network, &event.member);
-            self.drop_entries(|place, entry| place.network == *network && entry.owner == *member);
+            self.drop_entries(|entry_key, entry| {
+                entry_key.network == *network && entry.owner == *member
+            });
         } else if !was_there && self.own.contains_key(&event.network) {
             self.effects.push(Effect::Met {
                 member: event.member.clone(),

@@ -13,7 +13,7 @@ const MAX_BYTES: usize = 64 << 20;
 const ENTRY_BYTES: usize = 200;
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Place {
+pub(crate) struct EntryKey {
     pub network: String,
     pub key: String,
     pub table: String,
@@ -30,13 +30,18 @@ pub(crate) struct Entry {
 }
 
 impl Entry {
-    fn bytes(&self, place: &Place) -> usize {
-        let texts = [&place.network, &place.key, &place.table, &self.owner];
+    fn bytes(&self, entry_key: &EntryKey) -> usize {
+        let texts = [
+            &entry_key.network,
+            &entry_key.key,
+            &entry_key.table,
+            &self.owner,
+        ];
         let texts: usize = texts.iter().map(|text| text.len()).sum();
         texts + self.value.len() + ENTRY_BYTES
     }
 
-    fn event(&self, now: Instant, place: &Place, action: i32) -> TableEvent {
+    fn event(&self, now: Instant, entry_key: &EntryKey, action: i32) -> TableEvent {
         let left = self
             .deleted_until
             .map(|at| at.saturating_duration_since(now));
@@ -45,22 +50,22 @@ impl Entry {
             action,
             time: self.time,
             owner: self.owner.clone(),
-            network: place.network.clone(),
-            table: place.table.clone(),
-            key: place.key.clone(),
+            network: entry_key.network.clone(),
+            table: entry_key.table.clone(),
+            key: entry_key.key.clone(),
             value: self.value.clone(),
             remembered_secs: i32::try_from(secs).unwrap_or(i32::MAX),
         }
     }
 
     /// The entry as it is sent to a member that has no state yet.
-    pub(super) fn message(&self, now: Instant, place: &Place) -> Vec<u8> {
+    pub(super) fn message(&self, now: Instant, entry_key: &EntryKey) -> Vec<u8> {
         let action = if self.deleted_until.is_some() {
             DELETE
         } else {
             CREATE
         };
-        Kind::TableEvent.wrap(&self.event(now, place, action))
+        Kind::TableEvent.wrap(&self.event(now, entry_key, action))
     }
 }
 
@@ -69,39 +74,39 @@ impl Database {
     pub fn entries_of<'a>(
         &'a self,
         network: &'a str,
-    ) -> impl Iterator<Item = (&'a Place, &'a Entry)> {
-        let first = Place {
+    ) -> impl Iterator<Item = (&'a EntryKey, &'a Entry)> {
+        let first = EntryKey {
             network: network.to_owned(),
             key: String::new(),
             table: String::new(),
         };
         let entries = self.entries.range(first..);
-        entries.take_while(move |(place, _)| place.network == network)
+        entries.take_while(move |(entry_key, _)| entry_key.network == network)
     }
 
     /// Makes or changes an own entry.
-    pub fn set(&mut self, now: Instant, place: Place, value: Vec<u8>) {
+    pub fn set(&mut self, now: Instant, entry_key: EntryKey, value: Vec<u8>) {
         let old = self
             .entries
-            .get(&place)
+            .get(&entry_key)
             .filter(|old| old.deleted_until.is_none());
         if old.is_some_and(|old| old.value == value && old.owner == self.name) {
             return;
         }
         let action = if old.is_some() { UPDATE } else { CREATE };
-        self.write(now, place, value, action);
+        self.write(now, entry_key, value, action);
     }
 
     /// Deletes an own entry.
-    pub fn delete(&mut self, now: Instant, place: Place) {
-        let old = self.entries.get(&place);
+    pub fn delete(&mut self, now: Instant, entry_key: EntryKey) {
+        let old = self.entries.get(&entry_key);
         if let Some(old) = old.filter(|old| old.deleted_until.is_none()) {
             let value = old.value.clone();
-            self.write(now, place, value, DELETE);
+            self.write(now, entry_key, value, DELETE);
         }
     }
 
-    fn write(&mut self, now: Instant, place: Place, value: Vec<u8>, action: i32) {
+    fn write(&mut self, now: Instant, entry_key: EntryKey, value: Vec<u8>, action: i32) {
         self.entry_clock += 1;
         let memory = Duration::from_secs(MEMORY_SECS);
         let entry = Entry {
@@ -110,9 +115,9 @@ impl Database {
             value,
             deleted_until: (action == DELETE).then(|| now + memory),
         };
-        let event = entry.event(now, &place, action);
+        let event = entry.event(now, &entry_key, action);
         self.pass_on_entry(&event, true);
-        self.put(place, entry);
+        self.put(entry_key, entry);
     }
 
     fn pass_on_entry(&mut self, event: &TableEvent, at_once: bool) {
@@ -124,21 +129,21 @@ impl Database {
         });
     }
 
-    fn put(&mut self, place: Place, entry: Entry) {
-        self.bytes += entry.bytes(&place);
-        self.changed.insert(place.network.clone());
-        if let Some(old) = self.entries.insert(place.clone(), entry) {
-            self.bytes -= old.bytes(&place);
+    fn put(&mut self, entry_key: EntryKey, entry: Entry) {
+        self.bytes += entry.bytes(&entry_key);
+        self.changed.insert(entry_key.network.clone());
+        if let Some(old) = self.entries.insert(entry_key.clone(), entry) {
+            self.bytes -= old.bytes(&entry_key);
         }
     }
 
-    pub(super) fn drop_entries(&mut self, is_gone: impl Fn(&Place, &Entry) -> bool) {
+    pub(super) fn drop_entries(&mut self, is_gone: impl Fn(&EntryKey, &Entry) -> bool) {
         let (bytes, changed) = (&mut self.bytes, &mut self.changed);
-        self.entries.retain(|place, entry| {
-            let stays = !is_gone(place, entry);
+        self.entries.retain(|entry_key, entry| {
+            let stays = !is_gone(entry_key, entry);
             if !stays {
-                *bytes -= entry.bytes(place);
-                changed.insert(place.network.clone());
+                *bytes -= entry.bytes(entry_key);
+                changed.insert(entry_key.network.clone());
             }
             stays
         });
@@ -151,22 +156,22 @@ impl Database {
 
     pub(super) fn hear_of_entry(&mut self, now: Instant, event: TableEvent, in_bulk: bool) {
         self.entry_clock = self.entry_clock.max(event.time);
-        let place = Place {
+        let entry_key = EntryKey {
             network: event.network.clone(),
             table: event.table.clone(),
             key: event.key.clone(),
         };
-        if !self.own.contains_key(&place.network) {
+        if !self.own.contains_key(&entry_key.network) {
             return;
         }
         if event.owner == self.name {
-            return self.hear_of_own(now, place, &event);
+            return self.handle_own_entry(now, entry_key, &event);
         }
         let is_old = self
             .entries
-            .get(&place)
+            .get(&entry_key)
             .is_some_and(|old| old.time >= event.time);
-        if is_old || !self.is_on(&event.owner, &place.network) {
+        if is_old || !self.is_on(&event.owner, &entry_key.network) {
             return;
         }
         let secs = u64::try_from(event.remembered_secs).unwrap_or_default();
@@ -177,22 +182,22 @@ impl Database {
             value: event.value.clone(),
             deleted_until: (event.action == DELETE).then(|| now + memory),
         };
-        if self.bytes + entry.bytes(&place) > MAX_BYTES {
+        if self.bytes + entry.bytes(&entry_key) > MAX_BYTES {
             return;
         }
         // Entries from a bulk sync are not gossiped further.
         if !in_bulk {
             self.pass_on_entry(&event, false);
         }
-        self.put(place, entry);
+        self.put(entry_key, entry);
     }
 
     /// Other members repeat this member's entries, perhaps from before a restart: valid ones are kept, the rest deleted.
-    fn hear_of_own(&mut self, now: Instant, place: Place, event: &TableEvent) {
+    fn handle_own_entry(&mut self, now: Instant, entry_key: EntryKey, event: &TableEvent) {
         let is_deleted = event.action == DELETE;
-        let Some(own) = self.entries.get_mut(&place) else {
+        let Some(own) = self.entries.get_mut(&entry_key) else {
             if !is_deleted {
-                self.write(now, place, event.value.clone(), DELETE);
+                self.write(now, entry_key, event.value.clone(), DELETE);
             }
             return;
         };
@@ -203,9 +208,9 @@ impl Database {
             own.time = event.time;
         } else if own.deleted_until.is_some() {
             let value = own.value.clone();
-            self.write(now, place, value, DELETE);
+            self.write(now, entry_key, value, DELETE);
         } else {
-            self.effects.push(Effect::Disputed(place));
+            self.effects.push(Effect::Disputed(entry_key));
         }
     }
 }

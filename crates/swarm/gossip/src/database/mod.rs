@@ -18,7 +18,7 @@ use crate::record::{
     several,
 };
 
-pub(crate) use self::entries::{Entry, Place};
+pub(crate) use self::entries::{Entry, EntryKey};
 
 /// Messages within messages: a packet holds several, and a bulk sync holds those.
 const MAX_DEPTH: u32 = 4;
@@ -50,7 +50,7 @@ pub(crate) enum Effect {
         networks: Vec<String>,
     },
     /// Others have something else under the key of an own entry.
-    Disputed(Place),
+    Disputed(EntryKey),
 }
 
 /// This or another member on a network.
@@ -69,7 +69,7 @@ pub(crate) struct Database {
     own: BTreeMap<String, u64>,
     /// By member and network.
     presences: BTreeMap<String, BTreeMap<String, Presence>>,
-    entries: BTreeMap<Place, Entry>,
+    entries: BTreeMap<EntryKey, Entry>,
     /// What the entries take in memory.
     bytes: usize,
     effects: Vec<Effect>,
@@ -187,8 +187,8 @@ impl Database {
         let mut batches = vec![self.own_presences(&networks)];
         let mut bytes = 0;
         for network in &networks {
-            for (place, entry) in self.entries_of(network) {
-                let message = entry.message(now, place);
+            for (entry_key, entry) in self.entries_of(network) {
+                let message = entry.message(now, entry_key);
                 if bytes + message.len() > SYNC_BYTES {
                     batches.push(Vec::new());
                     bytes = 0;

@@ -9,8 +9,8 @@ fn database(name: &str, networks: &[&str]) -> Database {
     database
 }
 
-fn place(key: &str) -> Place {
-    Place {
+fn entry_key(key: &str) -> EntryKey {
+    EntryKey {
         network: "n".into(),
         table: "t".into(),
         key: key.into(),
@@ -44,17 +44,17 @@ fn values(database: &Database) -> Vec<&[u8]> {
 #[test]
 fn entries_travel_to_members_on_the_network() {
     let (mut a, mut b) = (database("a", &["n"]), database("b", &["n"]));
-    a.set(Instant::now(), place("k"), b"one".to_vec());
+    a.set(Instant::now(), entry_key("k"), b"one".to_vec());
     // Nobody has told b that a is on the network.
     carry(&mut a, &mut b);
     assert_eq!(values(&b), [b""; 0]);
     sync(&mut a, &mut b);
     assert_eq!(values(&b), [b"one"]);
-    a.set(Instant::now(), place("k"), b"two".to_vec());
+    a.set(Instant::now(), entry_key("k"), b"two".to_vec());
     carry(&mut a, &mut b);
     assert_eq!(values(&b), [b"two"]);
     assert_eq!(b.changed(), ["n".to_owned()].into());
-    a.delete(Instant::now(), place("k"));
+    a.delete(Instant::now(), entry_key("k"));
     carry(&mut a, &mut b);
     assert_eq!(values(&b), [b""; 0]);
     let mut c = database("c", &["other"]);
@@ -65,7 +65,7 @@ fn entries_travel_to_members_on_the_network() {
 #[test]
 fn what_a_lost_member_said_is_forgotten_and_comes_back_with_it() {
     let (mut a, mut b) = (database("a", &["n"]), database("b", &["n"]));
-    a.set(Instant::now(), place("k"), b"one".to_vec());
+    a.set(Instant::now(), entry_key("k"), b"one".to_vec());
     sync(&mut a, &mut b);
     b.forget("a");
     assert_eq!(values(&b), [b""; 0]);
@@ -78,15 +78,17 @@ fn what_a_lost_member_said_is_forgotten_and_comes_back_with_it() {
 fn a_restarted_member_keeps_what_holds_and_deletes_the_rest() {
     let (mut a, mut b) = (database("a", &["n"]), database("b", &["n"]));
     for key in ["kept", "gone", "other"] {
-        a.set(Instant::now(), place(key), key.into());
+        a.set(Instant::now(), entry_key(key), key.into());
     }
     sync(&mut a, &mut b);
     let mut again = database("a", &["n"]);
-    again.set(Instant::now(), place("kept"), b"kept".to_vec());
-    again.set(Instant::now(), place("other"), b"new".to_vec());
+    again.set(Instant::now(), entry_key("kept"), b"kept".to_vec());
+    again.set(Instant::now(), entry_key("other"), b"new".to_vec());
     again.effects();
     sync(&mut b, &mut again);
-    let disputed = again.effects.contains(&Effect::Disputed(place("other")));
+    let disputed = again
+        .effects
+        .contains(&Effect::Disputed(entry_key("other")));
     assert!(disputed, "{:?}", again.effects);
     carry(&mut again, &mut b);
     assert_eq!(values(&b), [&b"kept"[..], b"other"]);

@@ -179,14 +179,14 @@ impl Gossip {
         let there = entries.filter(|(_, entry)| entry.deleted_until.is_none());
         let mut peers = BTreeMap::new();
         let mut records = BTreeMap::new();
-        for (place, entry) in there {
+        for (entry_key, entry) in there {
             let value = entry.value.as_slice();
-            if place.table == PEERS {
+            if entry_key.table == PEERS {
                 let peer = PeerRecord::decode(value).ok();
-                peers.extend(peer.map(|peer| (&place.key, (&entry.owner, peer))));
-            } else if place.table == ENDPOINTS {
+                peers.extend(peer.map(|peer| (&entry_key.key, (&entry.owner, peer))));
+            } else if entry_key.table == ENDPOINTS {
                 let record = EndpointRecord::decode(value).ok();
-                records.extend(record.map(|record| (&place.key, record)));
+                records.extend(record.map(|record| (&entry_key.key, record)));
             }
         }
         let endpoints = peers.into_iter().map(|(key, (owner, peer))| {
@@ -309,8 +309,8 @@ impl Gossip {
                 self.joins.answered(&member, &networks);
                 self.answered.insert(member);
             }
-            Effect::Disputed(place) => {
-                self.announcer.dispute(now, &place, &mut self.database);
+            Effect::Disputed(entry_key) => {
+                self.announcer.dispute(now, &entry_key, &mut self.database);
             }
         }
     }

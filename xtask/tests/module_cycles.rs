@@ -8,7 +8,7 @@ use std::path::Path;
 type Uses = BTreeMap<String, BTreeSet<String>>;
 
 #[test]
-fn top_modules_do_not_use_each_other_in_circles() {
+fn top_level_modules_have_no_cycles() {
     for folder in crate::support::crates() {
         let mut uses = Uses::new();
         for entry in fs::read_dir(folder.join("src")).unwrap() {
@@ -18,24 +18,24 @@ fn top_modules_do_not_use_each_other_in_circles() {
                 read(&path, uses.entry(module).or_default());
             }
         }
-        assert_eq!(circle(uses), Uses::new(), "in {}", folder.display());
+        assert_eq!(cycles(uses), Uses::new(), "in {}", folder.display());
     }
 }
 
 #[test]
-fn a_circle_is_found_with_those_who_lead_to_it() {
+fn a_cycle_is_found() {
     let uses = |module: &str, used: &[&str]| {
         let used = used.iter().map(|name| (*name).to_owned()).collect();
         (module.to_owned(), used)
     };
     let chain = [uses("a", &["b", "c"]), uses("b", &["c"]), uses("c", &[])];
-    assert_eq!(circle(chain.into()), Uses::new());
-    let round = [uses("a", &["b", "d"]), uses("b", &["a"]), uses("d", &[])];
-    assert_eq!(circle(round.into()).len(), 2);
+    assert_eq!(cycles(chain.into()), Uses::new());
+    let cyclic = [uses("a", &["b", "d"]), uses("b", &["a"]), uses("d", &[])];
+    assert_eq!(cycles(cyclic.into()).len(), 2);
 }
 
 /// Repeatedly removes modules without dependencies. The rest are in a cycle, or depend on one.
-fn circle(mut uses: Uses) -> Uses {
+fn cycles(mut uses: Uses) -> Uses {
     loop {
         let names: BTreeSet<String> = uses.keys().cloned().collect();
         let before = uses.len();
