@@ -29,7 +29,7 @@ const WITHOUT_DEBUG: [&str; 2] = [
 ];
 
 pub(crate) fn generate(root: &Path) -> Result<Vec<GeneratedFile>> {
-    let proto = root.join("crates/engine/buildkit/proto");
+    let proto = root.join("crates/base/buildkit/proto");
     let descriptors = protox::compile(proto_files(&proto)?, [&proto])?;
     let out = tempfile::tempdir()?;
     tonic_prost_build::configure()
@@ -42,7 +42,7 @@ pub(crate) fn generate(root: &Path) -> Result<Vec<GeneratedFile>> {
     PACKAGES
         .iter()
         .map(|(package, file)| {
-            let path = format!("crates/engine/buildkit/src/generated/{file}.rs");
+            let path = format!("crates/base/buildkit/src/generated/{file}.rs");
             generated_file(out.path(), &format!("{package}.rs"), &path)
         })
         .collect()

@@ -9,7 +9,7 @@ use crate::{GeneratedFile, generated_file, proto_files};
 const PACKAGE: &str = "csi.v1";
 
 pub(crate) fn generate(root: &Path) -> Result<GeneratedFile> {
-    let proto = root.join("crates/features/csi/driver/proto");
+    let proto = root.join("crates/base/csi/proto");
     let descriptors = protox::compile(proto_files(&proto)?, [&proto])?;
     // These get a handwritten `Debug` that omits the secrets.
     let with_secrets: Vec<String> = descriptors
@@ -25,6 +25,6 @@ pub(crate) fn generate(root: &Path) -> Result<GeneratedFile> {
         .btree_map(["."])
         .skip_debug(with_secrets)
         .compile_fds(descriptors)?;
-    let path = "crates/features/csi/driver/src/generated/csi.rs";
+    let path = "crates/base/csi/src/generated/csi.rs";
     generated_file(out.path(), &format!("{PACKAGE}.rs"), path)
 }

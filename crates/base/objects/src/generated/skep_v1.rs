@@ -479,7 +479,7 @@ pub struct FrontAck {
     /// Ports that it cannot listen on.
     #[prost(uint32, repeated, tag = "3")]
     pub closed_ports: ::prost::alloc::vec::Vec<u32>,
-    /// JSON of the node's containers with routing labels, a list of RoutedContainer in features/proxy/routes. Empty if unchanged.
+    /// JSON of the node's containers with routing labels, a list of RoutedContainer in base/routes. Empty if unchanged.
     #[prost(string, tag = "4")]
     pub containers: ::prost::alloc::string::String,
 }

@@ -19,7 +19,7 @@ struct Case {
 fn cases() -> (Vec<String>, Vec<Case>) {
     let file = concat!(
         env!("CARGO_MANIFEST_DIR"),
-        "/../dockerfile/tests/patterns.txt"
+        "/../../base/dockerfile/tests/patterns.txt"
     );
     let text = fs::read_to_string(file).unwrap();
     let paths = |list: &str| -> Vec<String> {

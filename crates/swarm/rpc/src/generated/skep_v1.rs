@@ -3746,7 +3746,7 @@ pub mod promotions_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// JSON of Promotion in features/replication/lease/src/conversion.rs. Returns when the work has been assigned.
+        /// JSON of Promotion in base/lease/src/conversion.rs. Returns when the work has been assigned.
         pub async fn begin(
             &mut self,
             request: impl tonic::IntoRequest<::prost::alloc::vec::Vec<u8>>,
@@ -3780,7 +3780,7 @@ pub mod promotions_server {
     /// Generated trait containing gRPC methods that should be implemented for use with PromotionsServer.
     #[skep_async_trait::async_trait]
     pub trait Promotions: std::marker::Send + std::marker::Sync + 'static {
-        /// JSON of Promotion in features/replication/lease/src/conversion.rs. Returns when the work has been assigned.
+        /// JSON of Promotion in base/lease/src/conversion.rs. Returns when the work has been assigned.
         async fn begin(
             &self,
             request: tonic::Request<::prost::alloc::vec::Vec<u8>>,
@@ -4547,7 +4547,7 @@ pub mod local_data_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// The local volumes and directories of nodes. The messages are JSON of the types in features/local-data/messages.
+    /// The local volumes and directories of nodes. The messages are JSON of the types in base/local-data.
     /// @callers members
     /// @forward always
     #[derive(Debug, Clone)]
@@ -4692,7 +4692,7 @@ pub mod local_data_server {
             request: tonic::Request<::prost::alloc::vec::Vec<u8>>,
         ) -> std::result::Result<tonic::Response<()>, tonic::Status>;
     }
-    /// The local volumes and directories of nodes. The messages are JSON of the types in features/local-data/messages.
+    /// The local volumes and directories of nodes. The messages are JSON of the types in base/local-data.
     /// @callers members
     /// @forward always
     #[derive(Debug)]
