@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use skep_proxy::table::{Middleware, Rule, Target};
+use skep_middleware::table::{Middleware, Rule, Target};
 
 use crate::Routing;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use skep_proxy::table::{Middleware, Scheme, Service};
+use skep_middleware::table::{Middleware, Scheme, Service};
 
 use crate::Backend;
 use crate::builder::{Builder, HTTP, HTTPS};

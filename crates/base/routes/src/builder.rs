@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use skep_proxy::table::{
+use skep_middleware::table::{
     Entry, Middleware, Route, Rule, Service, Stream, Table, Target, TlsPolicy, ToHttps,
 };
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use skep_proxy::table::{Middleware, Route, Rule, Target};
+use skep_middleware::table::{Middleware, Route, Rule, Target};
 
 use crate::{Peer, Problem, Routing, ServiceInfo, Settings, caddy, is_routed, is_traefik, read};
 

@@ -30,7 +30,7 @@ mod traefik;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use skep_proxy::table::Table;
+use skep_middleware::table::Table;
 
 use builder::Builder;
 

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use skep_middleware::check_middleware;
+use skep_middleware::table::{Middleware, RateKey};
 use skep_objects::labels::routes::{Domain, parse_http};
 use skep_objects::labels::{self, Kind, extras::parse_size};
 use skep_objects::{
@@ -11,8 +13,6 @@ use skep_objects::{
     HTTP_RATE_LIMIT_LABEL as RATE_LIMIT, HTTP_REDIRECT_LABEL as REDIRECT,
     HTTP_STRIP_PREFIX_LABEL as STRIP_PREFIX,
 };
-use skep_proxy::check_middleware;
-use skep_proxy::table::{Middleware, RateKey};
 
 use crate::builder::Builder;
 use crate::traefik::{duration_ms, htpasswd, list, range};
@@ -234,7 +234,7 @@ fn middleware(
             copied_pattern: None,
             shown: Vec::new(),
             trusts_forwarded: false,
-            options: Box::new(skep_proxy::table::AuthOptions {
+            options: Box::new(skep_middleware::table::AuthOptions {
                 keeps_location: true,
                 ..Default::default()
             }),

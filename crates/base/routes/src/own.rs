@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use skep_middleware::table::{Middleware, Redirect, Rule, Service};
 use skep_objects::labels::routes::{Domain, parse_http as parse};
-use skep_proxy::table::{Middleware, Redirect, Rule, Service};
 
 use crate::builder::{Builder, HTTP, HTTPS, Listener};
 use crate::domains::issuer;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use skep_middleware::table::{Middleware, Route, Rule, Stream, Target};
 use skep_objects::labels::routes::parse_http;
-use skep_proxy::table::{Middleware, Route, Rule, Stream, Target};
 
 use crate::addresses::hosts_and_paths;
 use crate::{Problem, Routing};

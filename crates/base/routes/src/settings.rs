@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use ipnet::IpNet;
+use skep_middleware::table::{LogFormat, Table};
 use skep_objects::{
     HTTP_CONNECTIONS_LABEL, HTTP_LABELS_LABEL, HTTP_LOG_LABEL, HTTP_PROXY_PROTOCOL_LABEL,
     HTTP_TRUST_LABEL,
 };
-use skep_proxy::table::{LogFormat, Table};
 
 /// Which label syntaxes are read besides `skep.http`, and options for all routes.
 #[derive(Clone, Debug, Default, PartialEq)]

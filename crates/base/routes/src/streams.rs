@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use skep_middleware::table::{Service, Stream, Target};
 pub(crate) use skep_objects::TLS_LABEL;
 pub(crate) use skep_objects::TLS_PASSTHROUGH_LABEL;
 use skep_objects::labels::routes::parse_tcp as parse;
-use skep_proxy::table::{Service, Stream, Target};
 
 use crate::builder::Builder;
 use crate::domains::issuer;

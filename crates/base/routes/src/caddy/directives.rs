@@ -1,7 +1,7 @@
 //! Compiles the directives of a site, in the order in which Caddy runs them.
 
-use skep_proxy::table::{HeaderChange, Middleware, Rule, Scheme};
-use skep_proxy::{Template, check_middleware};
+use skep_middleware::table::{HeaderChange, Middleware, Rule, Scheme};
+use skep_middleware::{Template, check_middleware};
 
 use super::matchers::{self, Scope};
 use super::tree::{Directive, LabelError};

@@ -1,6 +1,6 @@
 //! Caddy's request matchers: `*`, a path, or a name that the site defines.
 
-use skep_proxy::table::Rule;
+use skep_middleware::table::Rule;
 
 use super::tree::{Directive, LabelError};
 use crate::domains::ascii_domain;
@@ -134,7 +134,7 @@ fn matcher(name: &str, values: &[String]) -> Result<Rule, String> {
         ("not", [name, values @ ..]) if name != "not" => {
             Ok(Rule::Not(Box::new(matcher(name, values)?)))
         }
-        ("path_regexp", [pattern] | [_, pattern]) => skep_proxy::Pattern::new(pattern)
+        ("path_regexp", [pattern] | [_, pattern]) => skep_middleware::Pattern::new(pattern)
             .map(|_| Rule::PathPattern(pattern.clone()))
             .map_err(|error| error.to_string()),
         _ if values.iter().any(|it| it.contains('{')) => {

@@ -6,7 +6,7 @@ mod tree;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use skep_proxy::table::{Middleware, Redirect, Rule, Service};
+use skep_middleware::table::{Middleware, Redirect, Rule, Service};
 
 use self::directives::Branch;
 use self::tree::{Directive, LabelError};

@@ -1,7 +1,7 @@
 mod combinations;
 mod restrictions;
 
-use skep_proxy::table::{Middleware, Redirect, Rule, Target};
+use skep_middleware::table::{Middleware, Redirect, Rule, Target};
 
 use super::*;
 

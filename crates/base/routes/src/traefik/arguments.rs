@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use skep_proxy::table::{Redirect, ToHttps};
+use skep_middleware::table::{Redirect, ToHttps};
 
 use super::constraints::Constraint;
 use super::restrictions::{Ports, Restrictions, Scope};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use skep_proxy::Pattern;
-use skep_proxy::table::Rule;
+use skep_middleware::Pattern;
+use skep_middleware::table::Rule;
 
 /// An expression of `Label` and `LabelRegex`. It has the grammar of a router's rule, with labels for headers.
 #[derive(Debug)]

@@ -1,6 +1,6 @@
 //! The CORS options of the `headers` middleware.
 
-use skep_proxy::table::{Cors, Middleware};
+use skep_middleware::table::{Cors, Middleware};
 
 use super::options::Options;
 

@@ -1,7 +1,7 @@
 //! Parses the middlewares that decide who is served.
 
 use ipnet::IpNet;
-use skep_proxy::table::{AuthOptions, Middleware};
+use skep_middleware::table::{AuthOptions, Middleware};
 
 use super::options::Options;
 use super::{rule, static_file};

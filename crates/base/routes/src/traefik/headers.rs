@@ -1,6 +1,6 @@
 //! The `headers` middleware: custom headers and security headers.
 
-use skep_proxy::table::{HeaderChange, Middleware, StrictTransport};
+use skep_middleware::table::{HeaderChange, Middleware, StrictTransport};
 
 use super::options::Options;
 

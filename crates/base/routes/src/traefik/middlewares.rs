@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use skep_proxy::table::{BreakerOptions, Middleware, RateKey, Redirect};
+use skep_middleware::table::{BreakerOptions, Middleware, RateKey, Redirect};
 
 use super::options::Options;
 use super::tree::{Keys, Tree};
@@ -118,7 +118,7 @@ impl Middlewares {
                 .map_or(stack, String::as_str);
             let read = read(&defined.keys, &self.files).and_then(|mut read| {
                 for middleware in &mut read {
-                    skep_proxy::check_middleware(middleware)?;
+                    skep_middleware::check_middleware(middleware)?;
                     auth_services::link(middleware, stack, builder)?;
                 }
                 Ok(read)

@@ -27,7 +27,7 @@ mod version3;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use skep_proxy::table::TlsPolicy;
+use skep_middleware::table::TlsPolicy;
 
 use crate::ServiceInfo;
 use crate::builder::{Builder, hosts_in};

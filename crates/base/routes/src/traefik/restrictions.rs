@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use skep_proxy::table::{Route, Rule, Target, TlsPolicy};
+use skep_middleware::table::{Route, Rule, Target, TlsPolicy};
 
 use super::constraints::Constraint;
 use crate::ServiceInfo;

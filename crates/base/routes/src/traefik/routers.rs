@@ -1,6 +1,6 @@
 //! Parses Traefik's HTTP routers: which requests go to which service, through which middlewares.
 
-use skep_proxy::table::{Middleware, Rule};
+use skep_middleware::table::{Middleware, Rule};
 
 use super::arguments::Arguments;
 use super::middlewares::Middlewares;

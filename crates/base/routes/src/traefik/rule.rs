@@ -2,8 +2,8 @@
 //! matcher, or `{name:`, mean version 2.
 
 use ipnet::IpNet;
-use skep_proxy::Pattern;
-use skep_proxy::table::Rule;
+use skep_middleware::Pattern;
+use skep_middleware::table::Rule;
 
 use super::templates;
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use skep_proxy::table::{HealthCheck, Scheme, Service, Sticky};
+use skep_middleware::table::{HealthCheck, Scheme, Service, Sticky};
 
 use super::tree::{Keys, Tree};
 use super::version3::Version3;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use skep_proxy::table::{Rule, Service, Stream, Target};
+use skep_middleware::table::{Rule, Service, Stream, Target};
 
 use super::arguments::Arguments;
 use super::tree::{Keys, Tree};

@@ -1,6 +1,6 @@
 //! Host and path templates of Traefik 2, with placeholders: `{name}`, `{name:[a-z]+}`.
 
-use skep_proxy::table::Rule;
+use skep_middleware::table::Rule;
 
 /// A regular expression for whole domains. One of version 3 has no placeholders, and is returned unchanged.
 pub(super) fn host(text: &str) -> Result<String, String> {

@@ -1,6 +1,6 @@
 //! Parses the TLS options of a dynamic file.
 
-use skep_proxy::table::TlsPolicy;
+use skep_middleware::table::TlsPolicy;
 
 use super::tree::Keys;
 use super::{boolean, list};

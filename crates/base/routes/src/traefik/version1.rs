@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use skep_proxy::table::{Middleware, Redirect, Rule, Scheme, Service};
+use skep_middleware::table::{Middleware, Redirect, Rule, Scheme, Service};
 
 use super::arguments::Arguments;
 use super::services::default_cookie;

@@ -22,8 +22,8 @@ use std::time::Duration;
 
 use skep_agent::{Executor, ManagerSession, NodeService, ServiceContext};
 use skep_async_trait::async_trait;
+use skep_middleware::table::Certificate;
 use skep_objects::skep_v1::{EndpointsMessage, FrontAck, FrontCertificate, FrontState};
-use skep_proxy::table::Certificate;
 use skep_rpc::skep_v1::front_client::FrontClient;
 use skep_supervisor::{Degradation, StatusHandle};
 use tokio::sync::{Mutex, watch};

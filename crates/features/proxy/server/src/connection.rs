@@ -8,6 +8,7 @@ use std::time::Duration;
 use rustls::ServerConfig;
 use rustls::server::Acceptor;
 use rustls::sign::SingleCertAndKey;
+use skep_middleware::permit::Permit;
 use tokio::io::AsyncReadExt as _;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
@@ -16,7 +17,6 @@ use tokio_rustls::{LazyConfigAcceptor, TlsAcceptor};
 
 use crate::certificates::CHALLENGE_PROTOCOL;
 use crate::exchange::From;
-use crate::permit::Permit;
 use crate::proxy::Proxy;
 use crate::proxy_header::{Client, Header, read};
 use crate::requests::{Requests, Serving, Stream};

@@ -13,10 +13,10 @@ use std::time::{Duration, Instant};
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use skep_middleware::table::{Certificate, Table};
 use socket2::SockRef;
 
 use crate::metrics::Traffic;
-use crate::table::{Certificate, Table};
 
 /// Enough for a command that only reads. The time for a change grows with its size and the load of the host.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(10);

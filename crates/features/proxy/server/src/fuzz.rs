@@ -4,8 +4,8 @@
 pub fn front(bytes: &[u8]) {
     let _ = crate::proxy_header::read(bytes);
     if let Ok(text) = std::str::from_utf8(bytes) {
-        let _ = crate::Pattern::new(text).map(|pattern| pattern.replace(text, "$1"));
-        let _ = crate::request_path::normalize(text);
+        let _ = skep_middleware::Pattern::new(text).map(|pattern| pattern.replace(text, "$1"));
+        let _ = skep_middleware::request_path::normalize(text);
     }
 }
 

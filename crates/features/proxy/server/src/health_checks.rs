@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use http::{Request, Uri};
+use skep_middleware::table::HealthCheck;
 
 use crate::proxy::Proxy;
 use crate::request_body::RequestBody;
 use crate::services::{Service, Task};
 use crate::shared::Shared;
-use crate::table::HealthCheck;
 
 /// How often the table is scanned for due checks.
 const SCAN_INTERVAL: Duration = Duration::from_secs(1);

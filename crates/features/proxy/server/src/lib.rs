@@ -1,6 +1,6 @@
 //! The reverse proxy: routes HTTP and HTTPS requests to services by domain.
 //!
-//! It knows nothing of a swarm but a [`Table`](table::Table): which requests go to which addresses, and what happens to
+//! It knows nothing of a swarm but a [`Table`](skep_middleware::table::Table): which requests go to which addresses, and what happens to
 //! them on the way. It runs as an unprivileged process ([`run`]), so that a fault in it affects nothing else. A daemon
 //! opens the ports and sends it the table ([`Control`]); while the daemon is down, it keeps serving.
 //!
@@ -11,15 +11,11 @@
 //! - `requests` - HTTP on one connection; `exchange` - one request; `streams` - what is not HTTP.
 //! - `proxy` - forwarding to a service's tasks.
 //! - `shared` - the table, ready to be used; `services`, `routes`, `certificates` - its parts.
-//! - `middlewares` - what a route does to requests and responses; `context` - what is known of a request.
-//! - `response_body`, `record`, `metrics`, `pool`, `http2_connection`, `request_body`, `request_path`, `trust`, `permit`, `pattern`
-//! - `idle`, `matcher`, `template`, `client_certificate`
-//! - `table` - plain data.
+//! - `responses` - what middlewares do to a response.
+//! - `response_body`, `record`, `metrics`, `pool`, `http2_connection`, `request_body`, `trust`, `idle`
 
 mod certificates;
-mod client_certificate;
 mod connection;
-mod context;
 mod control;
 mod exchange;
 #[doc(hidden)]
@@ -28,27 +24,21 @@ mod health;
 mod health_checks;
 mod http2_connection;
 mod idle;
-mod matcher;
 mod metrics;
-mod middlewares;
-mod pattern;
-mod permit;
 mod pool;
 mod process;
 mod proxy;
 mod proxy_header;
 mod record;
 mod request_body;
-mod request_path;
 mod requests;
 mod response_body;
+mod responses;
 mod rewound;
 mod routes;
 mod services;
 mod shared;
 mod streams;
-pub mod table;
-mod template;
 mod tls_configs;
 mod trust;
 mod worker;
@@ -58,7 +48,4 @@ mod tests;
 
 pub use control::{Command, Control, ControlError, Reply, SOCKET};
 pub use metrics::Traffic;
-pub use middlewares::check_middleware;
-pub use pattern::{Pattern, PatternError};
 pub use process::run;
-pub use template::Template;

@@ -11,6 +11,7 @@ use hyper::body::Incoming;
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
+use skep_middleware::table::Scheme;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
@@ -18,7 +19,6 @@ use tokio_rustls::TlsConnector;
 use crate::http2_connection::{Http2Connection, Http2Stream, is_unprocessed};
 use crate::request_body::{Recording, RequestBody};
 use crate::rewound::Rewound;
-use crate::table::Scheme;
 use crate::trust;
 
 /// A task that does not accept within this time is skipped.

@@ -9,13 +9,13 @@ use http::request::Parts;
 use http::uri::Authority;
 use http::{HeaderValue, Request, Response, StatusCode, Uri, Version, header};
 use hyper::body::{Body as _, Incoming};
+use skep_middleware::table::{AuthOptions, Scheme};
 
 use crate::pool::{self, Pool, PooledConnection, SendError, Upstream};
 use crate::request_body::{RequestBody, RequestBodyError};
 use crate::response_body::ResponseBody;
 use crate::services::{Service, TASK_WAIT_TIMEOUT, Task, Wait};
 use crate::shared::Shared;
-use crate::table::{AuthOptions, Scheme};
 
 /// Tasks that are tried at most while none accepts a connection.
 const MAX_CONNECTS: usize = 5;

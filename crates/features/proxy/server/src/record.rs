@@ -8,13 +8,13 @@ use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
 use std::time::{Duration, Instant};
 
 use http::{HeaderMap, header};
+use skep_middleware::permit::Permit;
+use skep_middleware::table::LogFormat;
 use time::OffsetDateTime;
 use time::format_description::BorrowedFormatItem;
 use time::macros::format_description;
 
 use crate::metrics::Metrics;
-use crate::permit::Permit;
-use crate::table::LogFormat;
 
 /// Lines queued for the disk. More are dropped, so that a full disk does not block requests.
 const MAX_QUEUED_LINES: usize = 10_000;

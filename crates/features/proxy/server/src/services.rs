@@ -9,12 +9,12 @@ use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
+use skep_middleware::table;
 use tokio::sync::Notify;
 
 use crate::health::Health;
 use crate::metrics::Metrics;
 use crate::pool::Upstream;
-use crate::table;
 
 /// How long a failed task gets no requests, if another task is available.
 const FAIL_TIMEOUT: Duration = Duration::from_secs(3);

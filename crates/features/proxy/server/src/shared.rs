@@ -7,15 +7,17 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use rustls::crypto::CryptoProvider;
+use skep_middleware::permit::Clients;
+use skep_middleware::table::{
+    Certificate, Entry, Middleware, Route, Stream, Table, Target, TlsPolicy,
+};
 use tokio::sync::broadcast;
 
 use crate::certificates::Certificates;
 use crate::metrics::{self, Metrics, Traffic};
-use crate::permit::Clients;
 use crate::record::Log;
 use crate::routes::Routes;
 use crate::services::{Failing, Service};
-use crate::table::{Certificate, Entry, Middleware, Route, Stream, Table, Target, TlsPolicy};
 use crate::tls_configs::TlsConfigs;
 
 #[derive(Debug)]
@@ -184,7 +186,7 @@ impl Shared {
         };
         let mut metrics = self.metrics.lock();
         metrics.retain(|name, _| table.services.contains_key(name));
-        let service = |(name, spec): (&String, &crate::table::Service)| {
+        let service = |(name, spec): (&String, &skep_middleware::table::Service)| {
             let metrics = metrics.entry(name.clone()).or_default();
             let service = match before.services.get(name) {
                 Some(service) if service.is_like(spec) => {

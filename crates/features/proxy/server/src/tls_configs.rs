@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use rustls::ServerConfig;
 use rustls::version::{TLS12, TLS13};
+use skep_middleware::client_certificate::AnyClient;
+use skep_middleware::table::TlsPolicy;
 
 use crate::certificates::{CHALLENGE_PROTOCOL, Certificates};
-use crate::client_certificate::AnyClient;
-use crate::table::TlsPolicy;
 
 /// ALPN protocols, in order of preference.
 const HTTP: [&[u8]; 4] = [b"h2", b"http/1.1", b"http/1.0", CHALLENGE_PROTOCOL];

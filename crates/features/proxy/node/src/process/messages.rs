@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
-use skep_proxy::table::{Certificate, Table};
+use skep_middleware::table::{Certificate, Table};
 use tokio::sync::oneshot;
 
 #[derive(Debug)]

@@ -11,7 +11,7 @@ use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use skep_proxy::table::{Certificate, Table};
+use skep_middleware::table::{Certificate, Table};
 use skep_proxy::{Command, Control, ControlError, Reply, SOCKET};
 use skep_supervisor::process::{ExitWatch, Restarts};
 use skep_supervisor::{Degradation, StatusHandle};

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
+use skep_middleware::table::Table;
 use skep_objects::skep_v1::{
     EndpointsMessage, FrontBackend, FrontSites, NetworkEndpoints, TaskEndpoint,
 };
-use skep_proxy::table::Table;
 
 use super::listeners::RoutedPort;
 use super::process::Update;

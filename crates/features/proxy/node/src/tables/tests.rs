@@ -1,4 +1,4 @@
-use skep_proxy::table::Service;
+use skep_middleware::table::Service;
 
 use super::*;
 

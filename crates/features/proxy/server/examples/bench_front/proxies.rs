@@ -9,7 +9,7 @@ use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context as _, Result};
 use rustix::process::{Pid, Signal, kill_process};
-use skep_proxy::table::{Certificate, Entry, Route, Rule, Service, Table, Target};
+use skep_middleware::table::{Certificate, Entry, Route, Rule, Service, Table, Target};
 use skep_proxy::{Command as Order, Control};
 
 use crate::await_listener;

@@ -1,8 +1,8 @@
 //! The swarm's custom error page.
 
 use http::{HeaderValue, Response, header};
+use skep_middleware::middlewares::Generated;
 
-use crate::middlewares::Generated;
 use crate::response_body::ResponseBody;
 use crate::shared::Serving;
 

@@ -2,10 +2,10 @@
 
 use http::request::Parts;
 use http::{HeaderValue, Method, header};
+use skep_middleware::context::{RequestContext, client_of};
+use skep_middleware::request_path;
 
 use super::{From, headers};
-use crate::context::{RequestContext, client_of};
-use crate::request_path;
 use crate::shared::Serving;
 
 /// Builds the request's context, and normalises its path and headers. `None`: the request is ambiguous.

@@ -2,8 +2,7 @@
 
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Version, header};
-
-use crate::context::forwarded;
+use skep_middleware::context::forwarded;
 
 static HOP_HEADERS: [HeaderName; 5] = [
     header::CONNECTION,

@@ -14,20 +14,21 @@ use http::{HeaderValue, Request, Response, StatusCode, header};
 use hyper::body::Incoming;
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
+use skep_middleware::client_certificate::Chain;
+use skep_middleware::context::RequestContext;
+use skep_middleware::matcher::RequestInfo;
+use skep_middleware::middlewares::to_scheme;
+use skep_middleware::request_path;
+use skep_middleware::table::{LogFormat, TlsPolicy};
 
-use crate::client_certificate::Chain;
-use crate::context::RequestContext;
-use crate::matcher::RequestInfo;
-use crate::middlewares::{Before, after, plain, to_scheme};
 use crate::proxy::{Proxy, SendOptions, Sent};
 use crate::record::{Line, Record, header_text};
 use crate::request_body::RequestBody;
-use crate::request_path;
 use crate::response_body::ResponseBody;
+use crate::responses::{Before, after, plain};
 use crate::routes::Route;
 use crate::services::Service;
 use crate::shared::Serving;
-use crate::table::{LogFormat, TlsPolicy};
 use headers::drop_hop_headers;
 use sticky::{cookie_value, new_cookie};
 
@@ -141,13 +142,7 @@ fn local(
         (context.port, context.has_tls) = (to.port, true);
         return None;
     }
-    Some(to_scheme(
-        parts,
-        context,
-        "https",
-        Some(to.port),
-        to.redirect,
-    ))
+    Some(to_scheme(parts, context, "https", Some(to.port), to.redirect).map(ResponseBody::whole))
 }
 
 fn route(
@@ -214,7 +209,10 @@ async fn serve(
                 ))
                 .await
             }
-            None => middleware.before(&mut parts, context).await,
+            None => middleware
+                .before(&mut parts, context)
+                .await
+                .map(|it| it.map(ResponseBody::whole)),
         };
         passed.push(middleware);
         if local.is_some() {

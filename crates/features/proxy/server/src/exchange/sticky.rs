@@ -1,8 +1,7 @@
 //! The cookie of sticky sessions.
 
 use http::{HeaderMap, header};
-
-use crate::table::Sticky;
+use skep_middleware::table::Sticky;
 
 pub(super) fn cookie_value(headers: &HeaderMap, name: &str) -> Option<String> {
     let cookies = headers.get_all(header::COOKIE).iter();

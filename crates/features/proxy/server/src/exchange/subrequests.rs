@@ -5,12 +5,13 @@ use std::time::Duration;
 use http::request::Parts;
 use http::{HeaderValue, Request, Response, StatusCode, Uri, header};
 use http_body_util::{BodyExt as _, Limited};
+use skep_middleware::context::RequestContext;
+use skep_middleware::middlewares::ForwardAuth;
 
-use crate::context::RequestContext;
-use crate::middlewares::{ForwardAuth, plain};
 use crate::proxy::Proxy;
 use crate::request_body::RequestBody;
 use crate::response_body::ResponseBody;
+use crate::responses::plain;
 
 /// Size limit for the body of a subrequest's response.
 const MAX_PAGE_BYTES: usize = 1 << 20;
@@ -26,7 +27,7 @@ pub(super) async fn before(
     context: &mut RequestContext,
 ) -> Option<Response<ResponseBody>> {
     let size = |bytes: u64| usize::try_from(bytes).unwrap_or(usize::MAX);
-    let mut request = auth.request(parts, context);
+    let mut request = auth.request(parts, context).map(RequestBody::Whole);
     super::headers::drop_hop_headers(request.headers_mut());
     if let Some(limit) = auth.options.max_body_bytes {
         let Ok(Ok(content)) = tokio::time::timeout(

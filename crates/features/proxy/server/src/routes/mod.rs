@@ -3,9 +3,9 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use crate::matcher::{Matcher, RequestInfo};
-use crate::middlewares::Action;
-use crate::table::{Route as RouteSpec, Table, Target};
+use skep_middleware::matcher::{Matcher, RequestInfo};
+use skep_middleware::middlewares::Action;
+use skep_middleware::table::{Route as RouteSpec, Table, Target};
 
 #[derive(Debug)]
 pub(crate) struct Route {

@@ -1,7 +1,7 @@
 use http::{HeaderMap, Method};
+use skep_middleware::table::{Middleware, Rule};
 
 use super::*;
-use crate::table::{Middleware, Rule};
 
 fn route(name: &str, priority: u64, rule: Rule) -> RouteSpec {
     RouteSpec {

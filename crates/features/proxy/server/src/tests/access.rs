@@ -1,7 +1,8 @@
 //! No spelling of a path or header gets a request past a middleware.
 
+use skep_middleware::table::{HeaderChange, Middleware};
+
 use super::*;
-use crate::table::{HeaderChange, Middleware};
 
 /// `eve:secret`
 const CREDENTIALS: &str = "Authorization: Basic ZXZlOnNlY3JldA==\r\n";

@@ -104,7 +104,7 @@ async fn behind_a_load_balancer_each_client_has_its_own_limit() {
 #[tokio::test]
 async fn no_byte_is_lost_while_a_connection_is_idle() {
     const LENGTH: usize = 32 << 20;
-    let respond = crate::table::Middleware::Respond {
+    let respond = skep_middleware::table::Middleware::Respond {
         status: 200,
         location: None,
         body: "~".repeat(LENGTH),
@@ -161,7 +161,7 @@ async fn a_chunked_body_over_the_limit_is_refused() {
     let proxy = TestProxy::open(&[task.await], |table, _| {
         table.routes[0]
             .middlewares
-            .push(crate::table::Middleware::BodyLimit(2))
+            .push(skep_middleware::table::Middleware::BodyLimit(2))
     })
     .await;
     let answer = proxy
@@ -182,9 +182,9 @@ async fn the_redirect_of_a_port_spares_named_routes_and_terminated_tls() {
         };
         table.routes.push(secure);
         let entry = table.entries.get_mut(&port).unwrap();
-        entry.to_https = Some(crate::table::ToHttps {
+        entry.to_https = Some(skep_middleware::table::ToHttps {
             port: 443,
-            redirect: crate::table::Redirect::Moved,
+            redirect: skep_middleware::table::Redirect::Moved,
         });
         entry.not_redirected.insert("a".to_owned());
         entry.trusted.push("127.0.0.1/32".parse().unwrap());
@@ -243,8 +243,8 @@ async fn tls_that_the_proxy_protocol_reports_is_not_redirected() {
         entry.proxy_protocol = true;
         table.routes[0]
             .middlewares
-            .push(crate::table::Middleware::to_https(
-                crate::table::Redirect::Moved,
+            .push(skep_middleware::table::Middleware::to_https(
+                skep_middleware::table::Redirect::Moved,
             ));
     })
     .await;

@@ -10,12 +10,12 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use skep_middleware::table::{Entry, Route, Rule, Service, Table, Target};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
 use crate::shared::Shared;
-use crate::table::{Entry, Route, Rule, Service, Table, Target};
 use crate::worker::{self, Ports, WorkerConfig};
 
 /// The name that is served if a test says no other.

@@ -252,7 +252,7 @@ async fn cookies_of_http_2_are_one_line_for_the_service_and_for_forward_auth() {
             stream.write_all(response).await.unwrap();
         }
     });
-    let middleware = crate::table::Middleware::ForwardAuth {
+    let middleware = skep_middleware::table::Middleware::ForwardAuth {
         options: Box::default(),
         address: format!("http://{}/", auth.await),
         copied: Vec::new(),

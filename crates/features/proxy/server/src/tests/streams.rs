@@ -1,10 +1,10 @@
 //! Tests of TCP routes.
 
 use rustls::pki_types::ServerName;
+use skep_middleware::table::{Certificate, Stream};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::*;
-use crate::table::{Certificate, Stream};
 use crate::trust;
 
 /// A task that says its name first, as databases do, and then what it hears.

@@ -11,7 +11,7 @@ use crate::table::Rule;
 
 /// The parts of a request that rules match.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct RequestInfo<'a> {
+pub struct RequestInfo<'a> {
     /// In lower case, without port.
     pub host: &'a str,
     pub path: &'a str,
@@ -24,7 +24,7 @@ pub(crate) struct RequestInfo<'a> {
 
 /// A rule with its expressions compiled.
 #[derive(Debug)]
-pub(crate) enum Matcher {
+pub enum Matcher {
     All(Vec<Matcher>),
     Any(Vec<Matcher>),
     Not(Box<Matcher>),

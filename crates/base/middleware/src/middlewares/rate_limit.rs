@@ -14,7 +14,7 @@ use crate::table::RateKey;
 const MAX_CLIENTS: usize = 65_536;
 
 #[derive(Debug)]
-pub(crate) struct RateLimiter {
+pub struct RateLimiter {
     /// The time that one request costs.
     cost: Duration,
     /// The burst: how far ahead of its rate a client may be.

@@ -82,7 +82,7 @@ pub struct SeparateTrust {
 }
 
 impl Entry {
-    pub(crate) fn trusts_headers_of(&self, peer: &IpAddr) -> bool {
+    pub fn trusts_headers_of(&self, peer: &IpAddr) -> bool {
         contains(
             self.separate_trust
                 .as_ref()
@@ -91,14 +91,14 @@ impl Entry {
         )
     }
 
-    pub(crate) fn requires_proxy_header_of(&self, peer: &IpAddr) -> bool {
+    pub fn requires_proxy_header_of(&self, peer: &IpAddr) -> bool {
         match &self.separate_trust {
             Some(trust) => contains(&trust.required_proxy_protocol, peer),
             None => self.proxy_protocol && contains(&self.trusted, peer),
         }
     }
 
-    pub(crate) fn accepts_proxy_header_of(&self, peer: &IpAddr) -> bool {
+    pub fn accepts_proxy_header_of(&self, peer: &IpAddr) -> bool {
         self.requires_proxy_header_of(peer)
             || self
                 .separate_trust

@@ -13,7 +13,7 @@ const WINDOW: Duration = Duration::from_secs(10);
 const BUCKET: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
-pub(crate) struct CircuitBreaker {
+pub struct CircuitBreaker {
     options: BreakerOptions,
     state: Mutex<State>,
 }

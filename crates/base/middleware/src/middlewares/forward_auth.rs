@@ -1,16 +1,16 @@
 //! Forward auth (`forwardAuth`): another service, such as Authelia, Authentik or oauth2-proxy, authorises each request.
 
+use bytes::Bytes;
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Uri, header};
 
 use super::{MiddlewareError, header_name, with_dashes};
 use crate::context::{RequestContext, forwarded};
 use crate::pattern::Pattern;
-use crate::request_body::RequestBody;
 use crate::table::{AuthOptions, Middleware};
 
 #[derive(Debug)]
-pub(crate) struct ForwardAuth {
+pub struct ForwardAuth {
     uri: Uri,
     copied: Vec<HeaderName>,
     copied_pattern: Option<Pattern>,
@@ -54,8 +54,8 @@ impl ForwardAuth {
     }
 
     /// The request to the auth service.
-    pub fn request(&self, parts: &Parts, context: &RequestContext) -> Request<RequestBody> {
-        let mut request = Request::new(RequestBody::Whole(bytes::Bytes::new()));
+    pub fn request(&self, parts: &Parts, context: &RequestContext) -> Request<Bytes> {
+        let mut request = Request::new(Bytes::new());
         *request.method_mut() = if self.options.keeps_method {
             parts.method.clone()
         } else {

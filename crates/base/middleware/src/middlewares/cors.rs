@@ -1,15 +1,15 @@
 //! The CORS middleware (Fetch standard, CORS protocol).
 
+use bytes::Bytes;
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode, header};
 
 use super::{MiddlewareError, plain};
 use crate::pattern::Pattern;
-use crate::response_body::ResponseBody;
 use crate::table::Cors;
 
 #[derive(Debug)]
-pub(crate) struct CorsRules {
+pub struct CorsRules {
     origins: Vec<String>,
     patterns: Vec<Pattern>,
     /// The same for every origin.
@@ -63,7 +63,7 @@ impl CorsRules {
     }
 
     /// Answers a preflight request.
-    pub fn before(&self, parts: &Parts) -> Option<Response<ResponseBody>> {
+    pub fn before(&self, parts: &Parts) -> Option<Response<Bytes>> {
         let is_preflight = parts.method == Method::OPTIONS
             && parts
                 .headers
@@ -74,18 +74,14 @@ impl CorsRules {
         }
         let mut response = plain(StatusCode::OK);
         response.extensions_mut().insert(Preflight);
-        *response.body_mut() = ResponseBody::whole(bytes::Bytes::new());
+        *response.body_mut() = Bytes::new();
         response
             .headers_mut()
             .extend(self.preflight.iter().cloned());
         Some(response)
     }
 
-    pub fn after(
-        &self,
-        mut response: Response<ResponseBody>,
-        origin: Option<&HeaderValue>,
-    ) -> Response<ResponseBody> {
+    pub fn after<B>(&self, mut response: Response<B>, origin: Option<&HeaderValue>) -> Response<B> {
         let is_preflight = response.extensions().get::<Preflight>().is_some();
         let headers: &mut HeaderMap = response.headers_mut();
         if let Some(allowed) = origin.and_then(|origin| self.allowed(origin)) {

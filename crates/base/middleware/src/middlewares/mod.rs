@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::time::Instant;
 
+use bytes::Bytes;
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, Response, StatusCode, header};
 use ipnet::IpNet;
@@ -23,21 +24,19 @@ use crate::context::RequestContext;
 use crate::matcher::{Matcher, RequestInfo};
 use crate::pattern::{Pattern, PatternError};
 use crate::permit::Permit;
-use crate::response_body::ResponseBody;
 use crate::table::{Middleware, RateKey, Redirect};
 use crate::template::Template;
-
 use circuit_breaker::CircuitBreaker;
 use cors::CorsRules;
-pub(crate) use forward_auth::ForwardAuth;
+pub use forward_auth::ForwardAuth;
 use headers::Headers;
 use passwords::Passwords;
 use rate_limit::RateLimiter;
-pub(crate) use responses::{Before, Generated, after, plain, to_scheme};
+pub use responses::{Generated, plain, to_scheme};
 use responses::{default_port, redirect_to};
 
 #[derive(Debug)]
-pub(crate) enum Action {
+pub enum Action {
     RedirectScheme {
         scheme: String,
         port: Option<u16>,
@@ -82,7 +81,7 @@ pub(crate) enum Action {
 }
 
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum MiddlewareError {
+pub enum MiddlewareError {
     #[error(transparent)]
     Pattern(#[from] PatternError),
     #[error("invalid header {0:?}")]
@@ -234,7 +233,7 @@ impl Action {
         &self,
         parts: &mut Parts,
         context: &mut RequestContext,
-    ) -> Option<Response<ResponseBody>> {
+    ) -> Option<Response<Bytes>> {
         match self {
             Self::RedirectScheme {
                 scheme,
@@ -287,11 +286,7 @@ impl Action {
         }
     }
 
-    fn check_limit(
-        &self,
-        parts: &Parts,
-        context: &mut RequestContext,
-    ) -> Option<Response<ResponseBody>> {
+    fn check_limit(&self, parts: &Parts, context: &mut RequestContext) -> Option<Response<Bytes>> {
         match self {
             Self::CircuitBreaker(breaker, status) => {
                 let admitted_at = Some(Instant::now()).filter(|now| breaker.admits(*now));

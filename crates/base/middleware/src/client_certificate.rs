@@ -15,15 +15,15 @@ use rustls_pki_types::pem::PemObject as _;
 use rustls_pki_types::{CertificateDer, UnixTime};
 
 /// What a client has presented. Empty if it was asked, and has no certificate.
-pub(crate) type Chain = Arc<[CertificateDer<'static>]>;
+pub type Chain = Arc<[CertificateDer<'static>]>;
 
 /// The CAs whose clients may use a route.
 #[derive(Debug)]
-pub(crate) struct ClientCa(Arc<dyn ClientCertVerifier>);
+pub struct ClientCa(Arc<dyn ClientCertVerifier>);
 
 /// Asks for a certificate in the handshake, and accepts any or none.
 #[derive(Debug)]
-pub(crate) struct AnyClient(pub WebPkiSupportedAlgorithms);
+pub struct AnyClient(pub WebPkiSupportedAlgorithms);
 
 impl ClientCa {
     pub fn new(pem: &str) -> Option<Self> {

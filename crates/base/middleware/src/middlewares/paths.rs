@@ -13,7 +13,7 @@ const PREFIX: HeaderName = HeaderName::from_static("x-forwarded-prefix");
 const REPLACED: HeaderName = HeaderName::from_static("x-replaced-path");
 
 #[derive(Debug)]
-pub(crate) enum Change {
+pub enum Change {
     Strip(Vec<String>),
     StripPattern(Vec<Pattern>),
     Add(String),

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 
 /// Counts against a limit until it is dropped.
 #[derive(Debug)]
-pub(crate) struct Permit(Arc<AtomicUsize>);
+pub struct Permit(Arc<AtomicUsize>);
 
 impl Permit {
     /// Takes one if fewer than `limit` are taken.
@@ -27,7 +27,7 @@ impl Drop for Permit {
 
 /// How many connections each client has.
 #[derive(Debug, Default)]
-pub(crate) struct Clients {
+pub struct Clients {
     open: Mutex<HashMap<IpAddr, Arc<AtomicUsize>>>,
 }
 

@@ -52,7 +52,7 @@ impl Rule {
         }
     }
 
-    pub(crate) fn reads_sent_headers(&self) -> bool {
+    pub fn reads_sent_headers(&self) -> bool {
         match self {
             Self::All(rules) | Self::Any(rules) => rules.iter().any(Self::reads_sent_headers),
             Self::Not(rule) => rule.reads_sent_headers(),

@@ -5,11 +5,10 @@ use http::{HeaderMap, HeaderName, HeaderValue, Response, header};
 
 use super::{MiddlewareError, header_name};
 use crate::context::RequestContext;
-use crate::response_body::ResponseBody;
 use crate::table::{HeaderChange, StrictTransport};
 
 #[derive(Debug)]
-pub(crate) struct Headers {
+pub struct Headers {
     request: Vec<(HeaderName, Option<HeaderValue>)>,
     response: Vec<(HeaderName, Option<HeaderValue>)>,
     strict_transport: Option<(HeaderValue, bool)>,
@@ -53,11 +52,7 @@ impl Headers {
         change(&mut parts.headers, &self.request);
     }
 
-    pub fn after(
-        &self,
-        mut response: Response<ResponseBody>,
-        context: &RequestContext,
-    ) -> Response<ResponseBody> {
+    pub fn after<B>(&self, mut response: Response<B>, context: &RequestContext) -> Response<B> {
         change(response.headers_mut(), &self.response);
         if let Some((value, is_forced)) = &self.strict_transport
             && (context.client_scheme() == "https" || *is_forced)

@@ -5,18 +5,18 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, Response, StatusCode, header};
 use parking_lot::Mutex;
 
 use super::{hashes, plain};
 use crate::context::RequestContext;
-use crate::response_body::ResponseBody;
 
 /// Verified passwords, as keyed digests: a bcrypt hash takes far longer than the request that it guards.
 const MAX_CACHED: usize = 1_024;
 
-pub(crate) struct Passwords {
+pub struct Passwords {
     hashes: HashMap<String, String>,
     realm: String,
     is_removed: bool,
@@ -61,7 +61,7 @@ impl Passwords {
         this: &Arc<Self>,
         parts: &mut Parts,
         visit: &mut RequestContext,
-    ) -> Option<Response<ResponseBody>> {
+    ) -> Option<Response<Bytes>> {
         let given = parts.headers.get(header::AUTHORIZATION).and_then(read);
         let Some((user, password)) = given else {
             return Some(this.unauthorized());
@@ -108,7 +108,7 @@ impl Passwords {
         is_valid
     }
 
-    fn unauthorized(&self) -> Response<ResponseBody> {
+    fn unauthorized(&self) -> Response<Bytes> {
         let mut answer = plain(StatusCode::UNAUTHORIZED);
         let wanted = format!("Basic realm=\"{}\"", self.realm);
         if let Ok(wanted) = HeaderValue::from_str(&wanted) {

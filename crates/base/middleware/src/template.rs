@@ -77,7 +77,7 @@ impl Template {
         self.0.iter().all(|(_, placeholder)| placeholder.is_none())
     }
 
-    pub(crate) fn render(&self, parts: &Parts, context: &RequestContext) -> String {
+    pub fn render(&self, parts: &Parts, context: &RequestContext) -> String {
         let mut text = String::new();
         for (literal, placeholder) in &self.0 {
             text.push_str(literal);

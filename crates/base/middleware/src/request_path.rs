@@ -11,7 +11,7 @@ const RESERVED: &[u8] = b"/:@[]!$&'()*+,;=";
 
 /// Normalises percent-encoding, merges slashes and resolves `.` and `..`. None: the path is malformed, or has a dot
 /// segment that only some servers would resolve, as in `/a/..%2Fb`.
-pub(crate) fn normalize(path: &str) -> Option<Cow<'_, str>> {
+pub fn normalize(path: &str) -> Option<Cow<'_, str>> {
     let is_malformed = |(at, _): (usize, &str)| escaped(&path.as_bytes()[at..]).is_none();
     if !path.starts_with('/') || path.match_indices('%').any(is_malformed) {
         return None;
@@ -25,7 +25,7 @@ pub(crate) fn normalize(path: &str) -> Option<Cow<'_, str>> {
 
 /// Decodes unreserved characters, and encodes in upper case what cannot appear in a path. Paths in rules and
 /// middlewares go through it too, so that they compare equal to those of requests.
-pub(crate) fn normalize_encoding(path: &str) -> Cow<'_, str> {
+pub fn normalize_encoding(path: &str) -> Cow<'_, str> {
     let is_literal = |byte: u8| is_unreserved(byte) || RESERVED.contains(&byte);
     if path.bytes().all(is_literal) {
         return Cow::Borrowed(path);
@@ -47,7 +47,7 @@ pub(crate) fn normalize_encoding(path: &str) -> Cow<'_, str> {
 }
 
 /// Decodes all but the characters that mean something else then, such as `%2F`.
-pub(crate) fn decode_unreserved(path: &str) -> String {
+pub fn decode_unreserved(path: &str) -> String {
     let (mut decoded, mut rest) = (Vec::new(), path.as_bytes());
     while let Some(&first) = rest.first() {
         let (byte, length) = escaped(rest)
@@ -61,7 +61,7 @@ pub(crate) fn decode_unreserved(path: &str) -> String {
 
 /// What lenient servers make of a normalised path, where that is another one: nginx decodes `%2F`, IIS takes a backslash
 /// for a slash, Tomcat drops what follows `;` in a segment.
-pub(crate) fn other_readings(path: &str) -> impl Iterator<Item = String> {
+pub fn other_readings(path: &str) -> impl Iterator<Item = String> {
     [true, false]
         .into_iter()
         .filter_map(|drops_parameters| lenient_reading(path, drops_parameters))
@@ -91,14 +91,14 @@ fn lenient_reading(path: &str, drops_parameters: bool) -> Option<String> {
 }
 
 /// Whether any server could find `.` or `..` in a path.
-pub(crate) fn has_dot_segment(path: &str) -> bool {
+pub fn has_dot_segment(path: &str) -> bool {
     let lenient = lenient_reading(path, true);
     let mut segments = lenient.as_deref().unwrap_or(path).split('/');
     segments.any(|segment| matches!(segment, "." | ".."))
 }
 
 /// The same address with another path. The query stays. None: no address can have this path.
-pub(crate) fn with_path(uri: &Uri, path: &str) -> Option<Uri> {
+pub fn with_path(uri: &Uri, path: &str) -> Option<Uri> {
     let whole = match uri.query() {
         Some(query) => format!("{path}?{query}"),
         None => path.to_owned(),

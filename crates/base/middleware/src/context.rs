@@ -19,7 +19,7 @@ const PORT: HeaderName = HeaderName::from_static("x-forwarded-port");
 const REAL: HeaderName = HeaderName::from_static("x-real-ip");
 
 #[derive(Debug)]
-pub(crate) struct RequestContext {
+pub struct RequestContext {
     /// The client's address: the peer's, or the one that a trusted proxy reports.
     pub client: IpAddr,
     pub peer: SocketAddr,
@@ -192,7 +192,7 @@ fn value(text: impl Into<Bytes>) -> HeaderValue {
 }
 
 /// Whether this is a forwarding header, which only a trusted proxy may set.
-pub(crate) fn forwarded(name: &HeaderName) -> bool {
+pub fn forwarded(name: &HeaderName) -> bool {
     // CGI programs treat `_` and `-` as the same.
     let letters = name.as_str().bytes();
     let plain = letters.map(|byte| if byte == b'_' { b'-' } else { byte });
@@ -202,7 +202,7 @@ pub(crate) fn forwarded(name: &HeaderName) -> bool {
 }
 
 /// The client as a trusted proxy names it: the last address that is not such a proxy itself.
-pub(crate) fn client_of(
+pub fn client_of(
     headers: &HeaderMap,
     peer: IpAddr,
     is_trusted: impl Fn(&IpAddr) -> bool,
@@ -223,7 +223,7 @@ pub(crate) fn client_of(
 }
 
 /// The entries of `X-Forwarded-For`. Some load balancers add the client's port.
-pub(crate) fn addresses(headers: &HeaderMap) -> impl DoubleEndedIterator<Item = Option<IpAddr>> {
+pub fn addresses(headers: &HeaderMap) -> impl DoubleEndedIterator<Item = Option<IpAddr>> {
     let entries = headers
         .get_all(FOR)
         .iter()
