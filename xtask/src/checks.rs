@@ -12,7 +12,7 @@ const DASHBOARD: &str = "crates/clients/dashboard/assets";
 /// The shell scripts that the program runs on servers.
 const SCRIPTS: [&str; 2] = [
     "crates/clients/cli/src/cmd/servers/setup.sh",
-    "crates/features/upgrade/node/src/upgrade.sh",
+    "crates/base/upgrade-protocol/src/upgrade.sh",
 ];
 
 /// `cargo xtask check`: also runs clippy by itself, and rustdoc.

@@ -3,8 +3,7 @@
 //! **Invariants.** A new program stays only if a client confirms, through that program, that the node is healthy. The
 //! rollback depends on neither version: it is a shell script, which also runs on nodes that are upgraded over SSH.
 
-mod status;
 mod upgrader;
 
-pub use status::{Outcome, Phase, Status, digest_of};
-pub use upgrader::{DIRECTORY, MAX_FILE_BYTES, SCRIPT, UpgradeError, Upgrader};
+pub use skep_upgrade_protocol::Status;
+pub use upgrader::{UpgradeError, Upgrader};

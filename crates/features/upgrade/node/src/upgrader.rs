@@ -13,14 +13,8 @@ use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio::process::Command;
 use tokio::sync::OnceCell;
 
-use crate::status::{Outcome, Phase, Status, digest_of};
+use skep_upgrade_protocol::{DIRECTORY, MAX_FILE_BYTES, Outcome, Phase, SCRIPT, Status, digest_of};
 
-/// Its first lines describe its steps and files.
-pub const SCRIPT: &str = include_str!("upgrade.sh");
-/// Below the data root.
-pub const DIRECTORY: &str = "upgrade";
-
-pub const MAX_FILE_BYTES: u64 = 1 << 30;
 const RECEIVE_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 const STEP_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 

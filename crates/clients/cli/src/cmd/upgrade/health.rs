@@ -4,7 +4,7 @@ use std::io::Write as _;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
-use skep_upgrade::{Phase, Status};
+use skep_upgrade_protocol::{Phase, Status};
 
 use super::node::Node;
 use super::requests::{POLL_PAUSE, eventually, timed};

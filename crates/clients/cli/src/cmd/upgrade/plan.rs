@@ -1,7 +1,7 @@
 //! Finds out how each node can be upgraded, before anything is changed.
 
 use serde_json::Value;
-use skep_upgrade::{Phase, Status};
+use skep_upgrade_protocol::{Phase, Status};
 
 use super::health::leader_of_all_managers;
 use super::node::{File, Node, OverSsh};

@@ -1,10 +1,17 @@
-//! What a node reports about its program and its last upgrade.
+//! What `swarm upgrade` shares with the nodes: their status, and the installation script, which it also runs over SSH.
 
 use std::io::{self, Read as _};
 use std::path::Path;
 
 use ring::digest::{Context, SHA256};
 use serde::{Deserialize, Serialize};
+
+/// Its first lines describe its steps and files.
+pub const SCRIPT: &str = include_str!("upgrade.sh");
+/// Below the data root.
+pub const DIRECTORY: &str = "upgrade";
+
+pub const MAX_FILE_BYTES: u64 = 1 << 30;
 
 /// The answer of `GET /system/upgrade`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
