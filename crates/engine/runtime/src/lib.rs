@@ -36,7 +36,7 @@ mod sys;
 pub mod systemd;
 pub mod user;
 
-pub use sys::memory::{trim_heap, unmap_code};
+pub use sys::memory::trim_heap;
 pub use sys::names::use_built_in_name_sources;
 
 pub use container::{CreateError, available_capabilities, emulated_architectures};

@@ -1,7 +1,7 @@
 //! Gives memory back to the system when the daemon has nothing to do.
 //!
 //! The allocator keeps what threads have freed for their next requests. After a pull or a hundred
-//! starts that is more than all that the daemon needs. Code that ran once stays mapped too.
+//! starts that is more than all that the daemon needs.
 
 use std::time::Duration;
 
@@ -24,7 +24,6 @@ pub async fn trim_when_idle() {
         if !works && (worked || before.saturating_sub(trimmed) > ACCUMULATED_CPU_TIME) {
             // It waits for the locks of all threads' heaps.
             let _ = tokio::task::spawn_blocking(skep_runtime::trim_heap).await;
-            skep_runtime::unmap_code();
             trimmed = cpu_time();
         }
         worked = works;

@@ -33,7 +33,9 @@ fn main() -> Result<()> {
     let _disk = Disk::mount()?;
     for nodes in sizes {
         if nodes <= 3 {
-            three_nodes(period)?;
+            one_daemon(period)?;
+            println!("3 nodes");
+            traffic::measure(&mut Swarm::start(3)?, period / 600)?;
             continue;
         }
         println!("{nodes} nodes, {} tasks", nodes * REPLICAS);
@@ -60,18 +62,15 @@ fn load_rows(what: &str, (processes, machine): (f64, f64)) {
     row("  the whole machine", machine * 100.0, "% of a core");
 }
 
-fn three_nodes(period: Duration) -> Result<()> {
-    println!("3 nodes");
-    // As after a boot. A file that was just written is cached in large folios, which the kernel maps whole.
-    let program = std::fs::File::open(skep_bench::program()?)?;
-    program.sync_all()?;
-    rustix::fs::fadvise(&program, 0, None, rustix::fs::Advice::DontNeed)?;
-    let mut swarm = Swarm::start(3)?;
+/// Alone, because daemons on one machine share the pages of their program.
+fn one_daemon(period: Duration) -> Result<()> {
+    println!("1 node");
+    let cluster = skep_testkit::Cluster::managers(1).start(skep_bench::program()?)?;
     std::thread::sleep(period);
-    let pids: Vec<u32> = swarm.cluster.hosts.iter().flat_map(daemons).collect();
-    row("memory of the idle daemons (PSS)", pss_mb(&pids), "MB");
-    row("  without the program's file", anonymous_mb(&pids), "MB");
-    traffic::measure(&mut swarm, period / 600)
+    let pids = daemons(&cluster.hosts[0]);
+    row("memory of an idle manager (PSS)", pss_mb(&pids), "MB");
+    row("  of which anonymous", anonymous_mb(&pids), "MB");
+    Ok(())
 }
 
 /// Creates these services. Returns the CPU time per task.
