@@ -3,7 +3,7 @@
 
 use std::io;
 use std::os::fd::OwnedFd;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use rustix::time::{
     Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create,
@@ -25,13 +25,12 @@ impl PeriodicTimer {
         Ok(timer)
     }
 
-    /// The next tick is at most one period from now. Ticks begin at a multiple of the period in wall-clock time, so that
-    /// the heartbeats of all nodes wake the leader together.
+    /// The next tick is one period from now.
     pub fn restart(&self, period: Duration) -> io::Result<()> {
-        let first = until_multiple(UNIX_EPOCH.elapsed().unwrap_or_default(), period);
+        let period = Timespec::try_from(period).map_err(io::Error::other)?;
         let times = Itimerspec {
-            it_interval: Timespec::try_from(period).map_err(io::Error::other)?,
-            it_value: Timespec::try_from(first).map_err(io::Error::other)?,
+            it_interval: period,
+            it_value: period,
         };
         timerfd_settime(self.0.get_ref(), TimerfdTimerFlags::empty(), &times)?;
         Ok(())
@@ -41,24 +40,5 @@ impl PeriodicTimer {
     pub async fn tick(&self) -> io::Result<()> {
         let read = |fd: &OwnedFd| Ok(rustix::io::read(fd, &mut [0; 8])?);
         self.0.async_io(Interest::READABLE, read).await.map(drop)
-    }
-}
-
-/// Never zero, which would stop the timer.
-fn until_multiple(now: Duration, period: Duration) -> Duration {
-    let past = u64::try_from(now.as_nanos() % period.as_nanos()).unwrap_or(0);
-    period.saturating_sub(Duration::from_nanos(past))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_first_tick_is_at_the_next_multiple() {
-        for (now, expected) in [(0, 750), (1, 749), (1499, 1), (1500, 750)] {
-            let first = until_multiple(Duration::from_millis(now), Duration::from_millis(750));
-            assert_eq!(first.as_millis(), expected);
-        }
     }
 }

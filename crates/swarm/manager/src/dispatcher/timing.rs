@@ -78,11 +78,12 @@ impl Timing {
         }
     }
 
-    /// A node's period. Probed nodes send in step, which saves wake-ups. The others get SwarmKit's jitter.
-    pub fn period_for(&self, host_answers: bool) -> Duration {
+    /// A node's period, randomized so that nodes do not send heartbeats in step.
+    pub fn jittered_period(&self, host_answers: bool) -> Duration {
+        let random = rand::random::<f64>();
         match self.probe.filter(|_| host_answers) {
-            Some(probe) => probe.period,
-            None => self.period.mul_f64(0.9 + 0.2 * rand::random::<f64>()),
+            Some(probe) => probe.period.mul_f64(0.96 + 0.04 * random),
+            None => self.period.mul_f64(0.9 + 0.2 * random),
         }
     }
 
@@ -138,8 +139,8 @@ mod tests {
     #[test]
     fn a_node_that_beats_in_time_is_not_asked_for() {
         let timing = Timing::DEFAULT;
-        assert!(timing.period_for(false) * 2 < timing.overdue());
-        assert!(timing.period_for(true) * 6 / 5 <= timing.overdue());
+        assert!(timing.jittered_period(false) * 2 < timing.overdue());
+        assert!(timing.jittered_period(true) * 6 / 5 <= timing.overdue());
     }
 
     #[test]

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 
-const AGENT_PERIOD: Duration = Duration::from_millis(750);
+const AGENT_PERIOD: Duration = Duration::from_millis(735);
 const RAFT_PERIOD: Duration = Duration::from_millis(300);
 const FOLLOWERS: usize = 2;
 
@@ -29,6 +29,7 @@ pub fn heartbeats(nodes: usize, period: Duration) -> Result<(f64, f64)> {
                 Ok(())
             });
             scope.spawn(move || -> Result<()> {
+                std::thread::sleep(AGENT_PERIOD.mul_f64(number.min(nodes) as f64 / nodes as f64));
                 while Instant::now() < end {
                     sender.write_all(&[0])?;
                     if is_raft {

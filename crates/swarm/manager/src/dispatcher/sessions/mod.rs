@@ -242,7 +242,7 @@ impl Sessions {
         if deadline > entry.deadline {
             entry.deadline = deadline;
         }
-        let period = timing.period_for(entry.host_answers);
+        let period = timing.jittered_period(entry.host_answers);
         self.queue_deadline(node);
         Ok(period)
     }

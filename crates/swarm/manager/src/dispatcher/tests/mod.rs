@@ -281,7 +281,7 @@ async fn a_node_behind_a_hung_follower_has_time_to_reach_another_manager() {
 
 #[tokio::test(start_paused = true)]
 async fn only_a_node_whose_host_answers_probes_sends_fewer_heartbeats() {
-    for (answers, millis) in [(false, 360..=440), (true, 750..=750)] {
+    for (answers, millis) in [(false, 360..=440), (true, 720..=750)] {
         let fixture = Fixture::new().await;
         fixture.hosts.are_there.store(answers, Ordering::Relaxed);
         let session = fixture
