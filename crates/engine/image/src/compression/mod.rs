@@ -84,7 +84,7 @@ impl<'a, R: Read + 'a> DetectedStream<R> {
             CompressionFormat::Gzip => {
                 Box::new(flate2::read::MultiGzDecoder::new(BufReader::new(stream)))
             }
-            CompressionFormat::Zstd => Box::new(zstd::ZstdReader::new(stream)),
+            CompressionFormat::Zstd => Box::new(zstd::decoder(stream)?),
             CompressionFormat::Xz => Box::new(lzma_rust2::XzReader::new_mem_limit(
                 stream,
                 true,
@@ -113,8 +113,7 @@ mod tests {
         let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
         io::Write::write_all(&mut gzip, b"hello\n").unwrap();
         let gzip = gzip.finish().unwrap();
-        let level = ruzstd::encoding::CompressionLevel::Fastest;
-        let zstd = ruzstd::encoding::compress_to_vec(&b"hello\n"[..], level);
+        let zstd = ::zstd::bulk::compress(b"hello\n", 1).unwrap();
         let skipped = [0x50, 0x2a, 0x4d, 0x18, 4, 0, 0, 0, 1, 2, 3, 4];
         let parallel_zstd = [&skipped, &zstd[..]].concat();
         for bytes in [b"hello\n", XZ, BZIP2, &gzip, &zstd, &parallel_zstd] {

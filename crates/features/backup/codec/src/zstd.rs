@@ -2,33 +2,29 @@
 
 use std::io::Read as _;
 
-use ruzstd::decoding::StreamingDecoder;
-
 /// Shorter content gains nothing.
 const LEAST: usize = 64;
 const LEVEL: i32 = 1;
+/// A frame's window is at most 128 MiB.
+const MAX_WINDOW_LOG: u32 = 27;
 
 /// The compressed content, if that is shorter.
 ///
-/// zrip compresses seven times as fast as ruzstd. Its result is used only if ruzstd's decoder, which shares no
-/// code with it, gives the content back.
+/// The result is decompressed and compared first, so that corruption is not found only by a restore.
 pub fn compress(content: &[u8]) -> Option<Vec<u8>> {
     if content.len() < LEAST {
         return None;
     }
-    let compressed = zrip::compress(content, LEVEL).ok()?;
+    let compressed = zstd::bulk::compress(content, LEVEL).ok()?;
     let is_intact = || decompress(&compressed, content.len()).is_ok_and(|it| it == content);
     (compressed.len() < content.len() && is_intact()).then_some(compressed)
 }
 
-/// Three times as fast as [`decompress`]. The caller checks the result's hash, and falls back to that.
-pub fn decompress_unverified(compressed: &[u8], most: usize) -> Option<Vec<u8>> {
-    zrip::decompress_with_limit(compressed, most).ok()
-}
-
 /// The content that was compressed, of no more than `most` bytes.
 pub fn decompress(compressed: &[u8], most: usize) -> Result<Vec<u8>, String> {
-    let decoder = StreamingDecoder::new(compressed).map_err(|error| error.to_string())?;
+    let mut decoder = zstd::Decoder::with_buffer(compressed).map_err(|error| error.to_string())?;
+    let limited = decoder.window_log_max(MAX_WINDOW_LOG);
+    limited.map_err(|error| error.to_string())?;
     let mut content = Vec::with_capacity(most.min(16 << 20));
     let read = decoder.take(most as u64 + 1).read_to_end(&mut content);
     read.map_err(|error| error.to_string())?;

@@ -24,7 +24,6 @@ pub fn repository(bytes: &[u8]) {
         let _ = text.parse::<skep_schedule::Schedule>();
     }
     let _ = zstd::decompress(bytes, 1 << 20);
-    let _ = zstd::decompress_unverified(bytes, 1 << 20);
     read_listing(bytes);
     read_sftp(bytes);
 }

@@ -81,11 +81,6 @@ impl<'a> BlobReader<'a> {
             .map_err(|_| damaged("a blob failed authentication"))?;
         if location.uncompressed_length > 0 {
             let length = (location.uncompressed_length as usize).min(MAX_BLOB);
-            if let Some(content) =
-                zstd::decompress_unverified(&content, length).filter(|it| Id::of(it) == id)
-            {
-                return Ok(content);
-            }
             content = zstd::decompress(&content, length).map_err(|why| damaged(&why))?;
         }
         match Id::of(&content) == id {
