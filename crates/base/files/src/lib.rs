@@ -6,9 +6,11 @@
 //!
 //! [`FileError`] says which operation failed on which file; the errors of other crates contain it. [`go_mode`] has the
 //! modes of files as Go's programs send and store them. [`in_user_namespace`] says whether root may do everything to files.
+//! [`mountinfo`] parses the mount table.
 
 mod error;
 pub mod go_mode;
+pub mod mountinfo;
 mod user_namespace;
 
 use std::ffi::OsString;

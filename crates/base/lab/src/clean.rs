@@ -9,6 +9,7 @@ use anyhow::{Result, bail};
 use nix::mount::{MntFlags, umount2};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use skep_files::mountinfo;
 
 use crate::link::{ip, outer};
 use crate::wait::within;
@@ -100,9 +101,9 @@ fn end_processes(dir: &Path, members: impl Fn() -> Vec<u32>) -> Result<()> {
 
 /// Thaws images that a killed daemon left frozen: not even SIGKILL ends a process that writes to one.
 fn thaw_volumes(dir: &Path) {
-    let table = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
-    let images = table.lines().filter(|it| it.contains(" - ext4 /dev/loop"));
-    let places = images.filter_map(|line| line.split(' ').nth(4).map(Path::new));
+    let mounts = mountinfo::read().unwrap_or_default().into_iter();
+    let images = mounts.filter(|it| it.fs_type == "ext4" && it.source.starts_with("/dev/loop"));
+    let places = images.map(|it| it.point);
     for place in places.filter(|it| it.starts_with(dir) && it.ends_with("_data")) {
         // Most are not frozen, which `fsfreeze` reports as an error.
         let _ = Command::new("fsfreeze").arg("-u").arg(place).output();
@@ -145,13 +146,9 @@ pub fn unmount_all(dir: &Path) {
 
 /// Mounts at a directory and below, outermost first.
 pub(crate) fn mounts(dir: &Path) -> Vec<PathBuf> {
-    let table = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
-    table
-        .lines()
-        .filter_map(|line| line.split(' ').nth(4))
-        .map(PathBuf::from)
-        .filter(|path| path.starts_with(dir))
-        .collect()
+    let mounts = mountinfo::read().unwrap_or_default();
+    let points = mounts.into_iter().map(|it| it.point);
+    points.filter(|path| path.starts_with(dir)).collect()
 }
 
 /// Cgroups of these names with those below them, in every hierarchy, outermost first.

@@ -67,6 +67,12 @@ impl From<ImageError> for EngineError {
     }
 }
 
+impl From<skep_files::FileError> for EngineError {
+    fn from(error: skep_files::FileError) -> Self {
+        Self::io(error.action, error.path)(error.source)
+    }
+}
+
 impl EngineError {
     /// What sort of failure this is.
     #[must_use]

@@ -56,10 +56,9 @@ fn index_of(site: &Site, name: &str) -> usize {
 }
 
 fn mounts_below(folder: &Path) -> Vec<String> {
-    let table = std::fs::read_to_string("/proc/self/mountinfo").unwrap();
-    let points = table.lines().filter_map(|line| line.split(' ').nth(4));
-    let below = points.filter(|point| Path::new(point).starts_with(folder));
-    below.map(str::to_owned).collect()
+    let mounts = skep_files::mountinfo::read().unwrap();
+    let below = mounts.iter().filter(|it| it.point.starts_with(folder));
+    below.map(|it| it.point.display().to_string()).collect()
 }
 
 /// Starts or restarts the driver of a host.

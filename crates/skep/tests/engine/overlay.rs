@@ -174,10 +174,8 @@ async fn a_task_has_its_overlay_a_way_out_and_its_secret() {
 
 /// Whether something is mounted there in this mount namespace.
 fn is_mounted(path: &std::path::Path) -> bool {
-    std::fs::read_to_string("/proc/self/mountinfo")
-        .unwrap()
-        .lines()
-        .any(|line| line.split(' ').nth(4).map(std::path::Path::new) == Some(path))
+    let mounts = skep_files::mountinfo::read().unwrap();
+    mounts.iter().any(|it| it.point == path)
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -142,10 +142,10 @@ fn hierarchy(cgroup: &Path) -> PathBuf {
 
 /// Takes away every mount that the daemon has made; how many there were.
 fn unmount_all(host: &Host) -> usize {
-    let table = fs::read_to_string("/proc/self/mountinfo").unwrap();
-    let paths = table.lines().filter_map(|line| line.split(' ').nth(4));
+    let mounts = skep_files::mountinfo::read().unwrap();
+    let paths = mounts.iter().map(|it| it.point.as_path());
     let (dir, memory) = (&host.dir, host.exec_root());
-    let made = paths.filter(|path| Path::new(path).starts_with(dir) && Path::new(path) != memory);
+    let made = paths.filter(|path| path.starts_with(dir) && *path != memory);
     made.map(|path| umount2(path, MntFlags::MNT_DETACH).unwrap())
         .count()
 }

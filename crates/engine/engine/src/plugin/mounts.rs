@@ -53,46 +53,11 @@ pub(super) fn remove_folder(folder: &Path) -> Result<()> {
 
 /// Mounts in a folder, in the order in which they were made.
 fn below(folder: &Path) -> Result<Vec<PathBuf>> {
-    let path = "/proc/self/mountinfo";
-    let table = std::fs::read_to_string(path).map_err(EngineError::io("read", path))?;
+    let mounts = skep_files::mountinfo::read()?;
     let folder = match std::fs::canonicalize(folder) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
         found => found.map_err(EngineError::io("find", folder))?,
     };
-    Ok(points(&table)
-        .filter(|point| point.starts_with(&folder))
-        .collect())
-}
-
-fn points(table: &str) -> impl Iterator<Item = PathBuf> {
-    let words = table.lines().filter_map(|line| line.split(' ').nth(4));
-    words.map(|word| PathBuf::from(unescaped(word)))
-}
-
-/// The kernel writes blanks, line feeds and backslashes as three octal digits.
-fn unescaped(word: &str) -> String {
-    let mut parts = word.split('\\');
-    let mut text = parts.next().unwrap_or_default().to_owned();
-    for part in parts {
-        let (code, rest) = part.split_at_checked(3).unwrap_or(("", part));
-        match u8::from_str_radix(code, 8) {
-            Ok(code) => text.push(char::from(code)),
-            Err(_) => text.push_str(code),
-        }
-        text.push_str(rest);
-    }
-    text
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn places_of_mounts_are_read_with_their_blanks() {
-        let table = "22 1 254:0 / / rw - ext4 /dev/vda rw\n\
-                     30 22 0:5 / /srv/a\\040b\\134c rw shared:7 - tmpfs tmpfs rw\n";
-        let points: Vec<PathBuf> = points(table).collect();
-        assert_eq!(points, [Path::new("/"), Path::new("/srv/a b\\c")]);
-    }
+    let points = mounts.into_iter().map(|mount| mount.point);
+    Ok(points.filter(|point| point.starts_with(&folder)).collect())
 }

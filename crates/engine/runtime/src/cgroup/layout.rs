@@ -6,9 +6,9 @@ use std::path::{Component, Path, PathBuf};
 use std::sync::OnceLock;
 
 use skep_files::FileError;
+use skep_files::mountinfo::{self, Mount};
 
 use super::{CgroupError, CgroupPaths};
-use crate::sys::proc::{self, MountInfo};
 
 /// Controllers of version 1. A mount's options hold their names among others.
 const V1_CONTROLLERS: [&str; 14] = [
@@ -42,20 +42,19 @@ impl Layout {
         if let Some(known) = KNOWN.get() {
             return Ok(known.clone());
         }
-        let path = Path::new("/proc/self/mountinfo");
-        let layout = Self::from_mounts(&proc::mounts().map_err(FileError::on("read", path))?);
+        let layout = Self::from_mounts(&mountinfo::read()?);
         if layout.unified.is_none() && layout.v1.is_empty() {
             return Ok(layout);
         }
         Ok(KNOWN.get_or_init(|| layout).clone())
     }
 
-    fn from_mounts(mounts: &[MountInfo]) -> Self {
+    fn from_mounts(mounts: &[Mount]) -> Self {
         let mut layout = Self::default();
         for mount in mounts {
             match mount.fs_type.as_str() {
                 "cgroup2" => {
-                    layout.unified.get_or_insert_with(|| mount.target.clone());
+                    layout.unified.get_or_insert_with(|| mount.point.clone());
                 }
                 "cgroup" => {
                     let named = |o: &&str| V1_CONTROLLERS.contains(o) || o.starts_with("name=");
@@ -63,7 +62,7 @@ impl Layout {
                         layout
                             .v1
                             .entry(name.into())
-                            .or_insert_with(|| mount.target.clone());
+                            .or_insert_with(|| mount.point.clone());
                     }
                 }
                 _ => {}
@@ -152,13 +151,12 @@ impl ProcessCgroups {
 mod tests {
     use super::*;
 
-    fn mount(fs_type: &str, target: &str, options: &str) -> MountInfo {
-        MountInfo {
-            root: "/".into(),
-            target: target.into(),
+    fn mount(fs_type: &str, target: &str, options: &str) -> Mount {
+        Mount {
+            point: target.into(),
             fs_type: fs_type.into(),
             super_options: options.into(),
-            shared: false,
+            ..Mount::default()
         }
     }
 

@@ -16,7 +16,6 @@ use super::mounts::{attach, clone_tree};
 use super::overlay::{OverlaySpec, mount_overlay};
 use super::paths::{PathKind, Root, host_path, is_device};
 use crate::sys::mount::{attributes, set_attributes};
-use crate::sys::proc;
 
 /// Makes `rootfs` a mount of its own, in this process's (new) mount namespace.
 pub(crate) fn prepare(
@@ -83,20 +82,21 @@ pub(super) fn write_docker_marks(rootfs: &Path) -> io::Result<()> {
 
 /// `pivot_root` refuses a root below a shared mount.
 fn make_parent_private(rootfs: &Path) -> Result<(), CreateError> {
-    let mounts = proc::mounts().context(|| "read /proc/self/mountinfo".into())?;
+    let mounts = skep_files::mountinfo::read().map_err(|error| error.source);
+    let mounts = mounts.context(|| "read /proc/self/mountinfo".into())?;
     let parent = mounts
         .iter()
-        .filter(|m| m.shared && rootfs.starts_with(&m.target))
-        .max_by_key(|m| m.target.as_os_str().len());
+        .filter(|m| m.is_shared && rootfs.starts_with(&m.point))
+        .max_by_key(|m| m.point.as_os_str().len());
     if let Some(parent) = parent {
         let attempt = || {
             set_attributes(
-                host_path(&parent.target)?.as_fd(),
+                host_path(&parent.point)?.as_fd(),
                 false,
                 &attributes(0, 0, libc::MS_PRIVATE),
             )
         };
-        attempt().context(on("make private", &parent.target))?;
+        attempt().context(on("make private", &parent.point))?;
     }
     Ok(())
 }

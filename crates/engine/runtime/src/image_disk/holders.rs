@@ -4,6 +4,8 @@ use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
+use skep_files::mountinfo::{self, Mount};
+
 use super::ext4::open_mounted;
 
 /// The containers that have the image at `target` mounted, regardless of what started them.
@@ -24,7 +26,7 @@ impl<'a> Holders<'a> {
 
     /// Kills all their processes.
     pub(super) fn kill(&self) -> io::Result<()> {
-        let own = std::fs::read_to_string("/proc/self/mountinfo")?;
+        let own = mountinfo::read().map_err(|error| error.source)?;
         let space = std::fs::read_link("/proc/self/ns/mnt")?;
         for entry in std::fs::read_dir("/proc")?.flatten() {
             let Some(pid) = entry.file_name().to_str().and_then(|pid| pid.parse().ok()) else {
@@ -32,8 +34,8 @@ impl<'a> Holders<'a> {
             };
             // It may have ended meanwhile.
             if std::fs::read_link(entry.path().join("ns/mnt")).is_ok_and(|other| other != space)
-                && let Ok(mounts) = std::fs::read_to_string(entry.path().join("mountinfo"))
-                && self.has_elsewhere(&mounts, &own)
+                && let Ok(mounts) = std::fs::read(entry.path().join("mountinfo"))
+                && self.has_elsewhere(&mountinfo::parse(&mounts), &own)
             {
                 let _ = crate::sys::clone::kill(pid, libc::SIGKILL);
             }
@@ -43,7 +45,7 @@ impl<'a> Holders<'a> {
 
     /// Whether the device is mounted at a path where the host does not have it. Host services with their own mount
     /// namespace see it at the host's path, and monitoring containers see it below the data root; neither writes to it.
-    fn has_elsewhere(&self, mounts: &str, own: &str) -> bool {
+    fn has_elsewhere(&self, mounts: &[Mount], own: &[Mount]) -> bool {
         let folder = self.target.parent().and_then(Path::file_name);
         let folder = Path::new("volumes").join(folder.unwrap_or_default());
         self.places(mounts).any(|place| {
@@ -52,12 +54,9 @@ impl<'a> Holders<'a> {
         })
     }
 
-    fn places<'m>(&self, mounts: &'m str) -> impl Iterator<Item = &'m Path> {
-        mounts.lines().filter_map(|line| {
-            let mut fields = line.split(' ').skip(2);
-            let (device, place) = (fields.next()?, fields.nth(1)?);
-            (device == self.device).then_some(Path::new(place))
-        })
+    fn places<'m>(&self, mounts: &'m [Mount]) -> impl Iterator<Item = &'m Path> {
+        let of_device = mounts.iter().filter(|it| it.device == self.device);
+        of_device.map(|it| it.point.as_path())
     }
 }
 
@@ -71,8 +70,14 @@ mod tests {
             device: "7:3".to_owned(),
             target: Path::new("/link/volumes/db/_data"),
         };
-        let at = |device: &str, place: &str| format!("40 30 {device} / {place} rw - ext4 x rw\n");
-        let host = at("7:3", "/data/volumes/db/_data") + &at("7:3", "/mnt/by\\040hand");
+        let at = |device: &str, place: &str| {
+            mountinfo::parse(format!("40 30 {device} / {place} rw - ext4 x rw\n").as_bytes())
+        };
+        let host = [
+            at("7:3", "/data/volumes/db/_data"),
+            at("7:3", "/mnt/by\\040hand"),
+        ]
+        .concat();
         assert!(!holders.has_elsewhere(&host, &host));
         assert!(holders.has_elsewhere(&at("7:3", "/var/lib/postgresql"), &host));
         assert!(!holders.has_elsewhere(&at("7:33", "/var/lib/postgresql"), &host));

@@ -52,66 +52,6 @@ pub(crate) fn blank_argument(count: usize) -> Option<Argument> {
         .map(Argument)
 }
 
-/// One line of `/proc/self/mountinfo`, the parts that matter here.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct MountInfo {
-    /// The directory of the file system that is mounted.
-    pub root: String,
-    pub target: std::path::PathBuf,
-    pub fs_type: String,
-    /// Options of the super block.
-    pub super_options: String,
-    /// `shared:N` is among the optional fields.
-    pub shared: bool,
-}
-
-pub(crate) fn mounts() -> std::io::Result<Vec<MountInfo>> {
-    Ok(std::fs::read_to_string("/proc/self/mountinfo")?
-        .lines()
-        .filter_map(parse_mount)
-        .collect())
-}
-
-fn parse_mount(line: &str) -> Option<MountInfo> {
-    let (left, right) = line.split_once(" - ")?;
-    let mut left = left.split(' ');
-    let root = left.nth(3)?;
-    let target = left.next()?;
-    let shared = left.skip(1).any(|f| f.starts_with("shared:"));
-    let mut right = right.split(' ');
-    Some(MountInfo {
-        root: unescape(root),
-        target: unescape(target).into(),
-        fs_type: right.next()?.into(),
-        super_options: right.nth(1)?.into(),
-        shared,
-    })
-}
-
-/// The kernel writes blanks as `\040` and so on.
-fn unescape(text: &str) -> String {
-    let mut out = String::new();
-    let mut rest = text;
-    while let Some((before, after)) = rest.split_once('\\') {
-        out.push_str(before);
-        match after
-            .get(..3)
-            .and_then(|digits| u8::from_str_radix(digits, 8).ok())
-        {
-            Some(byte) => {
-                out.push(byte.into());
-                rest = &after[3..];
-            }
-            None => {
-                out.push('\\');
-                rest = after;
-            }
-        }
-    }
-    out.push_str(rest);
-    out
-}
-
 /// Copies a descriptor of another process.
 pub(crate) fn take_descriptor(pid: i32, number: i32) -> std::io::Result<std::os::fd::OwnedFd> {
     use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
@@ -123,19 +63,6 @@ pub(crate) fn take_descriptor(pid: i32, number: i32) -> std::io::Result<std::os:
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn mountinfo_lines_are_read() {
-        let line = "36 35 98:0 /a\\040b /mnt/x\\134y rw,noatime master:1 shared:7 - cgroup cgroup rw,cpu,cpuacct";
-        let mount = parse_mount(line).unwrap();
-        assert_eq!(mount.root, "/a b");
-        assert_eq!(mount.target.to_str(), Some("/mnt/x\\y"));
-        assert_eq!(
-            (mount.fs_type.as_str(), mount.super_options.as_str()),
-            ("cgroup", "rw,cpu,cpuacct")
-        );
-        assert!(mount.shared);
-    }
 
     #[test]
     fn a_process_has_a_start_time_while_it_lives() {

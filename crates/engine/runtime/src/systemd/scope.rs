@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 
 use skep_backoff::Backoff;
 use skep_dbus::{BusError, Object, Value};
+use skep_files::mountinfo::{self, Mount};
 
 use super::{NAME, connect, runs_here, unit_of};
-use crate::sys::proc;
 
 const MANAGER: Object<'static> = Object {
     name: NAME,
@@ -136,15 +136,15 @@ pub(crate) fn leave_service(pid: i32) {
 
 /// Moves a process to a cgroup of systemd's hierarchy.
 fn join(directory: &Path, pid: i32) -> Option<()> {
-    let mounts = proc::mounts().ok()?;
-    let named = |mount: &&proc::MountInfo| {
+    let mounts = mountinfo::read().ok()?;
+    let named = |mount: &&Mount| {
         let mut options = mount.super_options.split(',');
         mount.fs_type == "cgroup" && options.any(|option| option == "name=systemd")
     };
-    let unified = |mount: &&proc::MountInfo| mount.fs_type == "cgroup2";
+    let unified = |mount: &&Mount| mount.fs_type == "cgroup2";
     let mount = mounts.iter().find(named);
     let mount = mount.or_else(|| mounts.iter().find(unified))?;
-    let members = mount.target.join(directory).join("cgroup.procs");
+    let members = mount.point.join(directory).join("cgroup.procs");
     fs::write(members, pid.to_string()).ok()
 }
 

@@ -1,86 +1,28 @@
 //! Reads the host's mount table. A rename cannot cross mounts, and removing a folder would empty what is mounted in it.
 //! dockerd bind-mounts its data root onto itself where mounts are not shared, and may leave it so.
 
-use std::ffi::OsString;
 use std::fs;
-use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
 
 use rustix::mount::{UnmountFlags, unmount};
 use skep_files::FileError;
+use skep_files::mountinfo::{self, Mount};
 
 use crate::error::Result;
 
-/// A line of `/proc/self/mountinfo`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-struct Mount {
-    id: u32,
-    parent: u32,
-    device: String,
-    /// What of the file system is there.
-    root: PathBuf,
-    point: PathBuf,
-}
-
-impl Mount {
-    fn parse(line: &[u8]) -> Option<Self> {
-        let mut words = line.split(|byte| *byte == b' ');
-        let number = |word: &[u8]| std::str::from_utf8(word).ok()?.parse().ok();
-        let path = |word: &[u8]| PathBuf::from(OsString::from_vec(plain(word)));
-        Some(Self {
-            id: number(words.next()?)?,
-            parent: number(words.next()?)?,
-            device: String::from_utf8_lossy(words.next()?).into_owned(),
-            root: path(words.next()?),
-            point: path(words.next()?),
-        })
-    }
-
-    /// The parent mount, if this is a bind mount of a folder onto itself.
-    fn itself<'m>(&self, all: &'m [Self]) -> Option<&'m Self> {
-        let parent = all.iter().find(|it| it.id == self.parent)?;
-        let place = parent
-            .root
-            .join(self.point.strip_prefix(&parent.point).ok()?);
-        (parent.device == self.device && place == self.root).then_some(parent)
-    }
-}
-
-/// The kernel writes spaces, tabs, line ends and backslashes as a backslash with three octal digits.
-fn plain(mut escaped: &[u8]) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(escaped.len());
-    while let Some((&first, rest)) = escaped.split_first() {
-        let digits = rest.get(..3).and_then(|it| std::str::from_utf8(it).ok());
-        let code = digits.and_then(|it| u8::from_str_radix(it, 8).ok());
-        match (first, code) {
-            (b'\\', Some(code)) => {
-                bytes.push(code);
-                escaped = &rest[3..];
-            }
-            _ => {
-                bytes.push(first);
-                escaped = rest;
-            }
-        }
-    }
-    bytes
-}
-
-fn table() -> Result<Vec<Mount>> {
-    let path = "/proc/self/mountinfo";
-    let text = fs::read(path).map_err(FileError::on("read", path))?;
-    Ok(mounts(&text))
-}
-
-fn mounts(table: &[u8]) -> Vec<Mount> {
-    let lines = table.split(|byte| *byte == b'\n');
-    lines.filter_map(Mount::parse).collect()
+/// The parent mount, if this is a bind mount of a folder onto itself.
+fn self_bind_parent<'m>(mount: &Mount, all: &'m [Mount]) -> Option<&'m Mount> {
+    let parent = all.iter().find(|it| it.id == mount.parent)?;
+    let place = parent
+        .root
+        .join(mount.point.strip_prefix(&parent.point).ok()?);
+    (parent.device == mount.device && place == mount.root).then_some(parent)
 }
 
 /// What is mounted in a folder, or on it, if anything is.
 pub(crate) fn within(folder: &Path) -> Result<Option<PathBuf>> {
     let folder = fs::canonicalize(folder).map_err(FileError::on("stat", folder))?;
-    Ok(first_within(table()?, &folder))
+    Ok(first_within(mountinfo::read()?, &folder))
 }
 
 fn first_within(all: Vec<Mount>, folder: &Path) -> Option<PathBuf> {
@@ -90,7 +32,7 @@ fn first_within(all: Vec<Mount>, folder: &Path) -> Option<PathBuf> {
 
 /// Where something is mounted whose path has this name in it.
 pub(crate) fn named(name: &str) -> Result<Vec<PathBuf>> {
-    let points = table()?.into_iter().map(|mount| mount.point);
+    let points = mountinfo::read()?.into_iter().map(|mount| mount.point);
     let has_name = |point: &PathBuf| point.iter().any(|part| part == name);
     Ok(points.filter(has_name).collect())
 }
@@ -100,7 +42,7 @@ fn mount_of(all: &[Mount], folder: &Path) -> Option<u32> {
     let holding = all.iter().filter(|mount| folder.starts_with(&mount.point));
     // Of several mounts on one point, the last is visible.
     let mut mount = holding.max_by_key(|mount| mount.point.components().count())?;
-    while let Some(below) = mount.itself(all) {
+    while let Some(below) = self_bind_parent(mount, all) {
         mount = below;
     }
     Some(mount.id)
@@ -108,36 +50,36 @@ fn mount_of(all: &[Mount], folder: &Path) -> Option<u32> {
 
 /// Whether files can be renamed from one folder to the other, once dockerd has stopped.
 pub(crate) fn are_together(one: &Path, other: &Path) -> Result<bool> {
-    let all = table()?;
+    let all = mountinfo::read()?;
     let real = |path: &Path| fs::canonicalize(path).map_err(FileError::on("stat", path));
     Ok(mount_of(&all, &real(one)?) == mount_of(&all, &real(other)?))
 }
 
 /// The same, where only the bind mounts in `released` go.
 pub(crate) fn can_rename(one: &Path, other: &Path, released: &Path) -> Result<bool> {
-    let all = table()?;
+    let all = mountinfo::read()?;
     let real = |path: &Path| fs::canonicalize(path).map_err(FileError::on("stat", path));
     let (one, other, released) = (real(one)?, real(other)?, real(released)?);
     let mut staying = all
         .iter()
-        .filter(|it| !it.point.starts_with(&released) && it.itself(&all).is_some());
+        .filter(|it| !it.point.starts_with(&released) && self_bind_parent(it, &all).is_some());
     Ok(are_together(&one, &other)?
         && staying.all(|it| one.starts_with(&it.point) == other.starts_with(&it.point)))
 }
 
 /// A mount point directly in a folder that is bound onto itself. When that bind mount goes, other files appear there.
 pub(crate) fn unstable_in(folder: &Path) -> Result<Option<PathBuf>> {
-    let all = table()?;
+    let all = mountinfo::read()?;
     let folder = fs::canonicalize(folder).map_err(FileError::on("stat", folder))?;
     let Some(bind) = all
         .iter()
-        .find(|it| it.point == folder && it.itself(&all).is_some())
+        .find(|it| it.point == folder && self_bind_parent(it, &all).is_some())
     else {
         return Ok(None);
     };
     let inside = || {
         all.iter()
-            .filter(|it| it.point.parent() == Some(&folder) && it.itself(&all).is_none())
+            .filter(|it| it.point.parent() == Some(&folder) && self_bind_parent(it, &all).is_none())
     };
     let is_on = |mount: &Mount, parent: u32| {
         inside().any(|it| it.point == mount.point && it.parent == parent)
@@ -149,10 +91,10 @@ pub(crate) fn unstable_in(folder: &Path) -> Result<Option<PathBuf>> {
 
 /// Unmounts bind mounts of a folder, and of folders in it, onto themselves.
 pub(crate) fn release(folder: &Path) -> Result<()> {
-    let all = table()?;
+    let all = mountinfo::read()?;
     let folder = fs::canonicalize(folder).map_err(FileError::on("stat", folder))?;
     let inside = all.iter().filter(|mount| mount.point.starts_with(&folder));
-    for mount in inside.filter(|mount| mount.itself(&all).is_some()) {
+    for mount in inside.filter(|mount| self_bind_parent(mount, &all).is_some()) {
         unmount(&mount.point, UnmountFlags::DETACH)
             .map_err(FileError::on("unmount", &mount.point))?;
     }
@@ -162,7 +104,7 @@ pub(crate) fn release(folder: &Path) -> Result<()> {
 /// Unmounts the root file systems that a dockerd leaves when its shutdown times out.
 pub(crate) fn release_containers(docker: &Path) -> Result<()> {
     let docker = fs::canonicalize(docker).map_err(FileError::on("stat", docker))?;
-    for Mount { point, .. } in table()? {
+    for Mount { point, .. } in mountinfo::read()? {
         let is_classic = point.starts_with(docker.join("overlay2")) && point.ends_with("merged");
         if is_classic || point.parent() == Some(&docker.join("rootfs/overlayfs")) {
             // A propagated mount is gone with its peer, and `--finish` names one that stays.
@@ -183,7 +125,7 @@ mod tests {
                      31 28 254:0 /data/docker /mnt/docker rw - ext4 /dev/vda rw\n\
                      32 28 254:16 / /srv rw - ext4 /dev/vdb rw\n\
                      33 32 254:16 /docker /srv/docker rw - ext4 /dev/vdb rw\n";
-        let all = mounts(table);
+        let all = mountinfo::parse(table);
         for (folder, expect) in [
             ("/var/lib/skep", 28),
             ("/var/lib/docker/volumes", 28),
@@ -198,7 +140,7 @@ mod tests {
     fn a_mount_in_a_folder_is_found_whatever_its_name() {
         let table = b"36 35 98:0 / /srv/my\\040data/volumes/db rw - ext4 /dev/vda rw\n\
                       37 35 98:0 / /srv/my rw - ext4 /dev/vdb rw\n";
-        let first = |folder: &str| first_within(mounts(table), Path::new(folder));
+        let first = |folder: &str| first_within(mountinfo::parse(table), Path::new(folder));
         let inner = Some(PathBuf::from("/srv/my data/volumes/db"));
         assert_eq!(first("/srv/my data"), inner);
         assert_eq!(first("/srv/my data/volumes/db"), inner);

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
 use rustix::mount::{OpenTreeFlags, open_tree};
+use skep_files::mountinfo;
 
 /// Two folders in a private, detached mount that has no submounts.
 #[derive(Debug)]
@@ -50,22 +51,14 @@ impl Location {
     fn of(folder: &Path) -> Option<Self> {
         let folder = fs::canonicalize(folder).ok()?;
         let found = statx(CWD, &folder, AtFlags::empty(), StatxFlags::MNT_ID).ok()?;
-        let mounts = fs::read_to_string("/proc/self/mountinfo").ok()?;
-        let number = found.stx_mnt_id.to_string();
-        // Mount id, parent id, device, root, mount point.
-        let mut mounts = mounts
-            .lines()
-            .map(|line| line.split(' ').collect::<Vec<_>>());
-        let mount = mounts.find(|mount| mount[0] == number)?;
-        let [device, root, point] = *mount.get(2..5)? else {
-            return None;
-        };
+        let mut mounts = mountinfo::read().ok()?.into_iter();
+        let mount = mounts.find(|mount| u64::from(mount.id) == found.stx_mnt_id)?;
         Some(Self {
-            device: device.to_owned(),
-            path: Path::new(root).join(folder.strip_prefix(point).ok()?),
+            device: mount.device,
+            path: mount.root.join(folder.strip_prefix(&mount.point).ok()?),
             mount: found.stx_mnt_id,
-            point: point.into(),
-            root: root.into(),
+            point: mount.point,
+            root: mount.root,
         })
     }
 }

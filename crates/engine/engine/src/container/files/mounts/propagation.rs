@@ -1,7 +1,9 @@
 //! Checks mount propagation. A mount that is shared with the host needs a source on a mount that is
 //! shared itself.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
+
+use skep_files::mountinfo::{self, Mount};
 
 use crate::error::{EngineError, Result};
 use crate::record::MountRecord;
@@ -38,7 +40,7 @@ pub(crate) fn check(source: &Path, propagation: &str) -> Result<()> {
     if !propagation.ends_with("shared") && !propagation.ends_with("slave") {
         return Ok(());
     }
-    let Ok(table) = std::fs::read_to_string("/proc/self/mountinfo") else {
+    let Ok(table) = mountinfo::read() else {
         return Ok(());
     };
     let real = std::fs::canonicalize(source).unwrap_or_else(|_| source.to_owned());
@@ -46,9 +48,9 @@ pub(crate) fn check(source: &Path, propagation: &str) -> Result<()> {
         return Ok(());
     };
     let (good, what) = if propagation.ends_with("shared") {
-        (mount.shared, "shared")
+        (mount.is_shared, "shared")
     } else {
-        (mount.shared || mount.slave, "shared or slave")
+        (mount.is_shared || mount.is_slave, "shared or slave")
     };
     if good {
         return Ok(());
@@ -60,27 +62,10 @@ pub(crate) fn check(source: &Path, propagation: &str) -> Result<()> {
     )))
 }
 
-#[derive(Debug, PartialEq)]
-struct HostMount {
-    point: PathBuf,
-    shared: bool,
-    slave: bool,
-}
-
 /// Finds the innermost mount that contains a path. Of several mounts on one directory, the last one is
 /// visible.
-fn holding(table: &str, path: &Path) -> Option<HostMount> {
-    let mounts = table.lines().filter_map(|line| {
-        let mut words = line.split(' ');
-        let point = PathBuf::from(words.nth(4)?.replace("\\040", " "));
-        let tags: Vec<&str> = words.skip(1).take_while(|word| *word != "-").collect();
-        let has = |kind: &str| tags.iter().any(|tag| tag.starts_with(kind));
-        path.starts_with(&point).then(|| HostMount {
-            shared: has("shared:"),
-            slave: has("master:"),
-            point,
-        })
-    });
+fn holding<'m>(table: &'m [Mount], path: &Path) -> Option<&'m Mount> {
+    let mounts = table.iter().filter(|it| path.starts_with(&it.point));
     mounts.max_by_key(|mount| mount.point.components().count())
 }
 
@@ -120,14 +105,11 @@ mod tests {
         let table = "22 1 254:0 / / rw,relatime - ext4 /dev/vda rw\n\
                      30 22 0:5 / /srv rw shared:7 - tmpfs tmpfs rw\n\
                      31 30 0:6 / /srv/a rw master:7 propagate_from:2 - tmpfs tmpfs rw\n";
+        let table = mountinfo::parse(table.as_bytes());
         let check = |path: &str, expect: (&str, bool, bool)| {
-            let (point, shared, slave) = expect;
-            let expect = HostMount {
-                point: point.into(),
-                shared,
-                slave,
-            };
-            assert_eq!(holding(table, Path::new(path)), Some(expect), "{path}");
+            let mount = holding(&table, Path::new(path)).unwrap();
+            let point = mount.point.to_str().unwrap();
+            assert_eq!((point, mount.is_shared, mount.is_slave), expect, "{path}");
         };
         check("/etc", ("/", false, false));
         check("/srvx", ("/", false, false));
