@@ -35,7 +35,6 @@ mod docker_paths;
 mod downtime;
 mod drain;
 pub mod error;
-mod file;
 pub mod finding;
 mod finishing;
 pub mod fleet;

@@ -4,6 +4,7 @@
 use std::borrow::Cow;
 
 use skep_image::archive::{IdRange, OwnerMap};
+use skep_image::tree::file::IdMapping;
 
 /// The owner for ids that have no mapping.
 const NOBODY: (u32, u32) = (65534, 65534);
@@ -84,6 +85,16 @@ impl Owners<'_> {
             entry[4..].copy_from_slice(&id.to_le_bytes());
         }
         list
+    }
+}
+
+impl IdMapping for Owners<'_> {
+    fn owner(&self, ids: (u32, u32)) -> (u32, u32) {
+        self.of(ids)
+    }
+
+    fn xattr<'v>(&self, name: &[u8], value: &'v [u8]) -> Cow<'v, [u8]> {
+        self.attribute(name, value)
     }
 }
 

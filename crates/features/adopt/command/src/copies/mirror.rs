@@ -16,11 +16,12 @@ use rustix::fs::{CWD, FileType, Mode};
 use serde::{Deserialize, Serialize};
 use skep_files::FileError;
 use skep_image::layered_root::is_whiteout;
+use skep_image::tree::file::{self, Policy};
 
 use super::view::{Item, Location, View};
 use crate::error::{AdoptError, Result};
 use crate::owners::Owners;
-use crate::{file, tree};
+use crate::tree;
 
 /// The temporary name of a file while it is copied.
 const NEW: &str = ".skep-adopt-new";
@@ -92,7 +93,7 @@ impl Mirror<'_> {
         }
         self.remove_others(to, &wanted)?;
         file::drop_attributes(&view.path(), to)?;
-        file::take_attributes(&view.path(), to, &meta, self.owners_of(view.is_fixed()))?;
+        file::take_attributes(&view.path(), to, &meta, self.policy(view.is_fixed()))?;
         self.now.folders.insert(pair);
         Ok(pair)
     }
@@ -165,8 +166,8 @@ impl Mirror<'_> {
         if let Some(copy) = self.hard_links.get(&file).filter(|_| item.meta.nlink() > 1) {
             return Ok(fs::hard_link(copy, new).map_err(FileError::on("link", copy))?);
         }
-        let owners = self.owners_of(item.location == Location::Below);
-        file::copy(&item.path, new, &item.meta, owners)?;
+        let policy = self.policy(item.location == Location::Below);
+        file::copy(&item.path, new, &item.meta, policy)?;
         if item.meta.is_file() {
             (self.copied)(item.meta.blocks() * 512);
         }
@@ -174,8 +175,12 @@ impl Mirror<'_> {
     }
 
     /// What is below is Docker's in both folders.
-    fn owners_of(&self, is_below: bool) -> Owners<'_> {
-        if is_below { Owners::Same } else { self.owners }
+    fn policy(&self, is_below: bool) -> Policy<'_> {
+        if is_below {
+            Policy::Exact
+        } else {
+            Policy::Mapped(&self.owners)
+        }
     }
 }
 

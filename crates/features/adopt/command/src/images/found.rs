@@ -3,11 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
+use skep_image::tree::TreeCopy;
 use skep_image::{Adoption, AttestationRecord, ForeignArchive, ForeignImage, ForeignLayer};
 use skep_objects::reference::Reference;
 
 use crate::error::{AdoptError, Result};
-use crate::tree::Linker;
 
 /// An image, or the name of one that cannot be migrated and the reason.
 pub(crate) type Found = std::result::Result<FoundImage, (String, AdoptError)>;
@@ -61,7 +61,7 @@ impl FoundImage {
                     };
                     let dir = dir.as_deref().unwrap_or(Path::new(""));
                     adoption.layer(&foreign, |to| {
-                        let own_bytes = Linker::new(copied).link(dir, to)?;
+                        let own_bytes = TreeCopy::linking(copied).copy(dir, to)?;
                         // dockerd counts links too, and lists images with what it counted.
                         let is_counted = matches!(archive, ForeignArchive::Notes(_));
                         Ok::<_, AdoptError>(if is_counted { layer.bytes } else { own_bytes })

@@ -1,5 +1,6 @@
 //! Copies a single file, link or device node with its holes, owner, mode, times and extended attributes.
 
+use std::borrow::Cow;
 use std::fs::{self, File, Metadata};
 use std::io::{self, Read as _, Seek as _};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt as _};
@@ -11,11 +12,24 @@ use rustix::fs::{
 use rustix::io::Errno;
 use skep_files::FileError;
 
-use crate::error::Result;
-use crate::owners::Owners;
+/// Selects what a copy preserves.
+#[derive(Debug, Clone, Copy)]
+pub enum Policy<'a> {
+    /// Preserves overlayfs's extended attributes too, and fails if one cannot be set.
+    Exact,
+    /// Like `Exact`, with other user and group ids.
+    Mapped(&'a dyn IdMapping),
+}
 
-/// Makes `to`, which is not there.
-pub(crate) fn copy(from: &Path, to: &Path, meta: &Metadata, owners: Owners<'_>) -> Result<()> {
+/// Translates user and group ids during a copy.
+pub trait IdMapping: std::fmt::Debug {
+    fn owner(&self, ids: (u32, u32)) -> (u32, u32);
+    /// Translates the value of an extended attribute: capabilities and ACLs contain ids.
+    fn xattr<'v>(&self, name: &[u8], value: &'v [u8]) -> Cow<'v, [u8]>;
+}
+
+/// Creates `to` as a copy of `from`, which is not a directory.
+pub fn copy(from: &Path, to: &Path, meta: &Metadata, policy: Policy<'_>) -> Result<(), FileError> {
     let kind = meta.file_type();
     if kind.is_symlink() {
         let target = fs::read_link(from).map_err(FileError::on("read", from))?;
@@ -39,7 +53,7 @@ pub(crate) fn copy(from: &Path, to: &Path, meta: &Metadata, owners: Owners<'_>) 
         rustix::fs::mknodat(CWD, to, node, mode, meta.rdev())
             .map_err(FileError::on("create", to))?;
     }
-    take_attributes(from, to, meta, owners)
+    take_attributes(from, to, meta, policy)
 }
 
 /// Uses a reflink where the file system supports it, and otherwise copies and preserves holes.
@@ -68,20 +82,26 @@ fn copy_content(mut source: &File, mut target: &File) -> io::Result<()> {
 }
 
 /// Gives `to` the owner, mode, times and extended attributes of `from`, overlayfs's marks among them.
-pub(crate) fn take_attributes(
+pub fn take_attributes(
     from: &Path,
     to: &Path,
     meta: &Metadata,
-    owners: Owners<'_>,
-) -> Result<()> {
-    let (uid, gid) = owners.of((meta.uid(), meta.gid()));
+    policy: Policy<'_>,
+) -> Result<(), FileError> {
+    let (uid, gid) = match policy {
+        Policy::Mapped(ids) => ids.owner((meta.uid(), meta.gid())),
+        _ => (meta.uid(), meta.gid()),
+    };
     let (uid, gid) = (Uid::from_raw(uid), Gid::from_raw(gid));
     rustix::fs::chownat(CWD, to, Some(uid), Some(gid), AtFlags::SYMLINK_NOFOLLOW)
         .map_err(FileError::on("change owner of", to))?;
     for name in attributes(from) {
         let mut value = vec![0_u8; 64 << 10];
         if let Ok(length) = rustix::fs::lgetxattr(from, &name[..], &mut value[..]) {
-            let value = owners.attribute(&name, &value[..length]);
+            let value = match policy {
+                Policy::Mapped(ids) => ids.xattr(&name, &value[..length]),
+                _ => Cow::Borrowed(&value[..length]),
+            };
             rustix::fs::lsetxattr(to, &name[..], &value, XattrFlags::empty())
                 .map_err(FileError::on("set attributes of", to))?;
         }
@@ -96,14 +116,12 @@ pub(crate) fn take_attributes(
         last_access: time(meta.atime(), meta.atime_nsec()),
         last_modification: time(meta.mtime(), meta.mtime_nsec()),
     };
-    Ok(
-        rustix::fs::utimensat(CWD, to, &times, AtFlags::SYMLINK_NOFOLLOW)
-            .map_err(FileError::on("set times of", to))?,
-    )
+    rustix::fs::utimensat(CWD, to, &times, AtFlags::SYMLINK_NOFOLLOW)
+        .map_err(FileError::on("set times of", to))
 }
 
 /// Removes from `to` the extended attributes that `from` does not have.
-pub(crate) fn drop_attributes(from: &Path, to: &Path) -> Result<()> {
+pub fn drop_attributes(from: &Path, to: &Path) -> Result<(), FileError> {
     let wanted = attributes(from);
     for name in attributes(to).iter().filter(|name| !wanted.contains(name)) {
         rustix::fs::lremovexattr(to, &name[..])
@@ -136,7 +154,7 @@ mod tests {
         file.write_all_at(b"middle", 5 << 20).unwrap();
         file.set_len(20 << 20).unwrap();
         let meta = file.metadata().unwrap();
-        copy(&from, &to, &meta, Owners::Same).unwrap();
+        copy(&from, &to, &meta, Policy::Exact).unwrap();
         let copied = fs::metadata(&to).unwrap();
         assert_eq!(copied.len(), 20 << 20);
         assert!(copied.blocks() <= meta.blocks(), "{}", copied.blocks());

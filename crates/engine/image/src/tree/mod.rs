@@ -3,6 +3,9 @@
 //! A stack overflow ends the daemon. `std::fs::remove_dir_all`, which `tempfile::TempDir` calls too, recurses and
 //! holds a descriptor for each level, so such trees are removed by [`remove_all`].
 
+mod copy;
+pub mod file;
+
 use std::ffi::CString;
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
@@ -10,6 +13,8 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{AtFlags, CWD, Dir, Mode, OFlags, fstat, openat, unlinkat};
 use rustix::io::Errno;
+
+pub use copy::TreeCopy;
 
 /// The stack size of threads that walk such trees recursively by path. `PATH_MAX` ends those walks after 2,048
 /// levels, which do not fit into the default of 2 MiB. Only pages that are used take memory.
