@@ -6,7 +6,6 @@ pub mod adopted;
 mod background;
 pub mod config;
 mod container;
-mod copy_tree;
 mod disk;
 mod engine;
 mod error;

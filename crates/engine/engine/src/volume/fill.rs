@@ -11,10 +11,12 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 use rustix::io::Errno;
+use skep_image::tree::TreeCopy;
+use skep_image::tree::file::{Policy, take_attributes};
 
 use super::{Volumes, is_empty, no_such};
 use crate::error::{EngineError, Result};
-use crate::{copy_tree, paths};
+use crate::paths;
 
 /// The copy in progress; useless until it is complete.
 const FILLING: &str = "_filling";
@@ -85,15 +87,19 @@ pub(super) fn settle(dir: &Path) -> Result<()> {
             // A container has written that meanwhile, and keeps it.
             Err(Errno::EXIST) => {}
             // The content was redirected elsewhere by a link or a mount.
-            Err(Errno::XDEV) => copy_tree::copy(&entry.path(), &place).inspect_err(|_| {
-                // A partial fill must not be mistaken for a container's data.
-                let _ =
-                    skep_image::tree::remove_all(&place).or_else(|_| std::fs::remove_file(&place));
-            })?,
+            Err(Errno::XDEV) => {
+                let copied = TreeCopy::lenient().copy(&entry.path(), &place);
+                copied.inspect_err(|_| {
+                    // A partial fill must not be mistaken for a container's data.
+                    let _ = skep_image::tree::remove_all(&place)
+                        .or_else(|_| std::fs::remove_file(&place));
+                })?;
+            }
             moved => moved.map_err(|error| EngineError::io("rename", place)(error.into()))?,
         }
     }
-    copy_tree::copy_attributes(&filled, &data)?;
+    let meta = std::fs::symlink_metadata(&filled).map_err(EngineError::io("stat", &filled))?;
+    take_attributes(&filled, &data, &meta, Policy::Lenient)?;
     remove(&filled)?;
     forget(&note)
 }

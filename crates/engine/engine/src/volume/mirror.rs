@@ -14,13 +14,10 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use rustix::fs::{CWD, FallocateFlags, FileType, Mode, OFlags, SeekFrom, XattrFlags};
 use rustix::io::Errno;
+use skep_image::tree::file::{Policy, XATTR_BYTES, take_attributes, xattrs};
 use tokio_util::sync::CancellationToken;
 
-use crate::copy_tree;
-
 const CHUNK_BYTES: usize = 256 << 10;
-/// The kernel's limit for an extended attribute, and for the list of their names.
-const XATTR_BYTES: usize = 64 << 10;
 /// Each level takes a descriptor and a stack frame.
 const MAX_DEPTH: usize = 500;
 /// A file that changed this shortly before a pass may change again without a new change time.
@@ -207,7 +204,7 @@ impl Pass<'_> {
 
     /// Unlike a copy out of an image, this keeps every extended attribute, or fails.
     fn attributes(&mut self, source: &Path, target: &Path, meta: &Metadata) -> io::Result<()> {
-        copy_tree::set_attributes(source, target, meta).map_err(io::Error::other)?;
+        take_attributes(source, target, meta, Policy::Lenient).map_err(io::Error::other)?;
         let buffer = &mut self.buffers[0][..XATTR_BYTES];
         let (wanted, found) = (xattrs(source, buffer)?, xattrs(target, buffer)?);
         // The host's security module gives new files a label, which cannot be removed.
@@ -245,15 +242,6 @@ fn is_gone(error: &io::Error) -> bool {
 
 fn names(dir: &Path) -> io::Result<BTreeSet<OsString>> {
     fs::read_dir(dir)?.map(|it| Ok(it?.file_name())).collect()
-}
-
-fn xattrs(path: &Path, buffer: &mut [u8]) -> io::Result<BTreeSet<Vec<u8>>> {
-    let length = match rustix::fs::llistxattr(path, &mut *buffer) {
-        Err(Errno::NOTSUP | Errno::NOENT) => 0,
-        listed => listed?,
-    };
-    let names = buffer[..length].split(|byte| *byte == 0);
-    Ok(names.filter(|it| !it.is_empty()).map(Vec::from).collect())
 }
 
 fn remove(path: &Path) -> io::Result<()> {

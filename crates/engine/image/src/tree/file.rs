@@ -1,6 +1,7 @@
 //! Copies a single file, link or device node with its holes, owner, mode, times and extended attributes.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::fs::{self, File, Metadata};
 use std::io::{self, Read as _, Seek as _};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt as _};
@@ -12,6 +13,9 @@ use rustix::fs::{
 use rustix::io::Errno;
 use skep_files::FileError;
 
+/// The kernel's limit for an extended attribute, and for the list of their names.
+pub const XATTR_BYTES: usize = 64 << 10;
+
 /// Selects what a copy preserves.
 #[derive(Debug, Clone, Copy)]
 pub enum Policy<'a> {
@@ -19,6 +23,9 @@ pub enum Policy<'a> {
     Exact,
     /// Like `Exact`, with other user and group ids.
     Mapped(&'a dyn IdMapping),
+    /// For volumes, which may be on any file system. Omits overlayfs's extended attributes and, like `cp -a`, those that
+    /// the target refuses. Overwrites a regular file, which an interrupted copy or another node may have created.
+    Lenient,
 }
 
 /// Translates user and group ids during a copy.
@@ -39,10 +46,14 @@ pub fn copy(from: &Path, to: &Path, meta: &Metadata, policy: Policy<'_>) -> Resu
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
         let source = rustix::fs::open(from, flags, Mode::empty());
         let source = File::from(source.map_err(FileError::on("open", from))?);
+        let overwrites = matches!(policy, Policy::Lenient);
         // Private until it has its owner.
         let target = File::options()
             .write(true)
-            .create_new(true)
+            .create(true)
+            .truncate(true)
+            .create_new(!overwrites)
+            .custom_flags(OFlags::NOFOLLOW.bits().cast_signed())
             .mode(0o600)
             .open(to);
         let target = target.map_err(FileError::on("create", to))?;
@@ -81,7 +92,7 @@ fn copy_content(mut source: &File, mut target: &File) -> io::Result<()> {
     target.set_len(length)
 }
 
-/// Gives `to` the owner, mode, times and extended attributes of `from`, overlayfs's marks among them.
+/// Gives `to` the owner, mode, times and extended attributes of `from`.
 pub fn take_attributes(
     from: &Path,
     to: &Path,
@@ -94,22 +105,12 @@ pub fn take_attributes(
     };
     let (uid, gid) = (Uid::from_raw(uid), Gid::from_raw(gid));
     rustix::fs::chownat(CWD, to, Some(uid), Some(gid), AtFlags::SYMLINK_NOFOLLOW)
-        .map_err(FileError::on("change owner of", to))?;
-    for name in attributes(from) {
-        let mut value = vec![0_u8; 64 << 10];
-        if let Ok(length) = rustix::fs::lgetxattr(from, &name[..], &mut value[..]) {
-            let value = match policy {
-                Policy::Mapped(ids) => ids.xattr(&name, &value[..length]),
-                _ => Cow::Borrowed(&value[..length]),
-            };
-            rustix::fs::lsetxattr(to, &name[..], &value, XattrFlags::empty())
-                .map_err(FileError::on("set attributes of", to))?;
-        }
-    }
+        .map_err(FileError::on("chown", to))?;
+    copy_xattrs(from, to, policy).map_err(FileError::on("set attributes of", to))?;
     if !meta.file_type().is_symlink() {
         // After the owner: changing that drops the set-id bits.
         rustix::fs::chmod(to, Mode::from_raw_mode(meta.mode() & 0o7777))
-            .map_err(FileError::on("change mode of", to))?;
+            .map_err(FileError::on("chmod", to))?;
     }
     let time = |tv_sec: i64, tv_nsec: i64| Timespec { tv_sec, tv_nsec };
     let times = Timestamps {
@@ -120,23 +121,46 @@ pub fn take_attributes(
         .map_err(FileError::on("set times of", to))
 }
 
+fn copy_xattrs(from: &Path, to: &Path, policy: Policy<'_>) -> rustix::io::Result<()> {
+    let mut buffer = vec![0_u8; XATTR_BYTES];
+    for name in xattrs(from, &mut buffer).unwrap_or_default() {
+        let Ok(length) = rustix::fs::lgetxattr(from, &name[..], &mut buffer[..]) else {
+            continue;
+        };
+        let value = &buffer[..length];
+        let set = |value: &[u8]| rustix::fs::lsetxattr(to, &name[..], value, XattrFlags::empty());
+        match policy {
+            Policy::Exact => set(value)?,
+            Policy::Mapped(ids) => set(&ids.xattr(&name, value))?,
+            Policy::Lenient => {
+                if !name.starts_with(b"trusted.overlay.") && !name.starts_with(b"user.overlay.") {
+                    let _ = set(value);
+                }
+            }
+        }
+    }
+    Ok(())
+}
+
 /// Removes from `to` the extended attributes that `from` does not have.
 pub fn drop_attributes(from: &Path, to: &Path) -> Result<(), FileError> {
-    let wanted = attributes(from);
-    for name in attributes(to).iter().filter(|name| !wanted.contains(name)) {
+    let mut buffer = vec![0_u8; XATTR_BYTES];
+    let [wanted, found] = [from, to].map(|it| xattrs(it, &mut buffer).unwrap_or_default());
+    for name in found.difference(&wanted) {
         rustix::fs::lremovexattr(to, &name[..])
             .map_err(FileError::on("remove attributes of", to))?;
     }
     Ok(())
 }
 
-/// Names of the extended attributes.
-fn attributes(path: &Path) -> Vec<Vec<u8>> {
-    let mut names = vec![0_u8; 64 << 10];
-    let length = rustix::fs::llistxattr(path, &mut names[..]).unwrap_or(0);
-    let names = names[..length].split(|byte| *byte == 0);
-    let names = names.filter(|name| !name.is_empty());
-    names.map(<[u8]>::to_vec).collect()
+/// The names of a file's extended attributes.
+pub fn xattrs(path: &Path, buffer: &mut [u8]) -> io::Result<BTreeSet<Vec<u8>>> {
+    let length = match rustix::fs::llistxattr(path, &mut *buffer) {
+        Err(Errno::NOTSUP | Errno::NOENT) => 0,
+        listed => listed?,
+    };
+    let names = buffer[..length].split(|byte| *byte == 0);
+    Ok(names.filter(|it| !it.is_empty()).map(Vec::from).collect())
 }
 
 #[cfg(test)]

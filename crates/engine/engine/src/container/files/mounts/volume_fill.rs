@@ -4,6 +4,7 @@ use std::os::fd::{AsRawFd, OwnedFd};
 use std::path::{Path, PathBuf};
 
 use skep_image::layered_root::LayeredRoot;
+use skep_image::tree::TreeCopy;
 
 use super::Mounts;
 use crate::container::files::rootfs::{RootView, with_root};
@@ -100,7 +101,10 @@ impl<'a> VolumeFill<'a> {
     }
 
     fn fill(&self, source: &Path) -> Result<()> {
-        let copy = |into: &Path| crate::copy_tree::copy_content(source, into);
+        let copy = |into: &Path| -> Result<()> {
+            TreeCopy::lenient().copy_into(source, into)?;
+            Ok(())
+        };
         match &self.device {
             Some(dir) => copy(&path_of(dir)),
             None => {
