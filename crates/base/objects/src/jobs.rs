@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::OPERATIONS_LABEL;
-use crate::swarmkit::{Node, Task};
+use crate::swarmkit::{Node, Task, UpdateStatus};
 
 /// Labels of the tool swarm-cronjob.
 pub const CRONJOB_ENABLE: &str = "swarm.cronjob.enable";
@@ -16,6 +16,43 @@ pub const HOOK_MESSAGE: &str = "pre-deploy hook";
 pub const RESTART_MESSAGE: &str = "restart by schedule in progress";
 /// How that of a scheduled job begins.
 pub const SCHEDULED_MESSAGE: &str = "scheduled";
+/// The prefix of the message after a hook has failed.
+pub const HOOK_FAILED_MESSAGE: &str = "update not applied, because";
+/// The prefix of the message of an update whose image cannot be resolved.
+pub const UNRESOLVED_MESSAGE: &str = "update not applied, because image";
+
+/// The meaning of an update status's message. SwarmKit and the Engine API have no field for it. The texts are stored
+/// and read by other releases, so they must not change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum UpdateKind {
+    HookRunning,
+    HookFailed,
+    UnresolvedImage,
+    ScheduledRestart,
+    ScheduledJob,
+    Ordinary,
+}
+
+impl UpdateKind {
+    #[must_use]
+    pub fn parse(message: &str) -> Self {
+        match message {
+            RESTART_MESSAGE => Self::ScheduledRestart,
+            _ if message.starts_with(SCHEDULED_MESSAGE) => Self::ScheduledJob,
+            _ if message.starts_with(HOOK_MESSAGE) => Self::HookRunning,
+            _ if message.starts_with(UNRESOLVED_MESSAGE) => Self::UnresolvedImage,
+            _ if message.starts_with(HOOK_FAILED_MESSAGE) => Self::HookFailed,
+            _ => Self::Ordinary,
+        }
+    }
+}
+
+impl UpdateStatus {
+    #[must_use]
+    pub fn kind(&self) -> UpdateKind {
+        UpdateKind::parse(&self.message)
+    }
+}
 
 /// The answer of `GET /services/{id}/runs`. Times are seconds since 1970.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -109,4 +146,24 @@ pub fn has_service_label(task: &Task, label: &str) -> bool {
 pub fn supports_operations(node: &Node) -> bool {
     let engine = node.description.as_ref().and_then(|it| it.engine.as_ref());
     engine.is_some_and(|it| it.labels.contains_key(OPERATIONS_LABEL))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn released_update_messages_keep_their_meaning() {
+        use UpdateKind::*;
+        for (message, kind) in [
+            ("pre-deploy hook runs as db-1", HookRunning),
+            ("update not applied, because it was refused", HookFailed),
+            ("update not applied, because image db", UnresolvedImage),
+            ("restart by schedule in progress", ScheduledRestart),
+            ("scheduled: the next run is at 1", ScheduledJob),
+            ("update in progress", Ordinary),
+        ] {
+            assert_eq!(UpdateKind::parse(message), kind);
+        }
+    }
 }

@@ -2,6 +2,20 @@
 
 use crate::swarmkit::{Task, TaskState, TaskStatus};
 
+/// The status message of a task in the state PREPARING.
+pub const PREPARING_MESSAGE: &str = "preparing";
+/// The prefix of the error of a task whose container could not be started.
+pub const START_FAILED: &str = "starting container failed";
+
+/// The step at which a task has failed. SwarmKit reports it only as text, which dockerd's agents write too.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FailedStep {
+    Prepare,
+    Start,
+    /// The task's command may have run.
+    Run,
+}
+
 /// Every state, in order.
 pub const TASK_STATES: [TaskState; 14] = [
     TaskState::New,
@@ -82,6 +96,19 @@ impl Task {
         self.wanted_state() <= TaskState::Running
     }
 
+    /// `None` if the task has not failed, or if a manager has rejected it.
+    pub fn failed_step(&self) -> Option<FailedStep> {
+        let (status, state) = (self.status.as_ref()?, self.observed_state());
+        // An agent keeps the message of the step that failed. A manager writes its own.
+        if state == TaskState::Rejected && status.message == PREPARING_MESSAGE {
+            Some(FailedStep::Prepare)
+        } else if status.err.starts_with(START_FAILED) {
+            Some(FailedStep::Start)
+        } else {
+            (state == TaskState::Failed).then_some(FailedStep::Run)
+        }
+    }
+
     /// Whether the observed state is final.
     pub fn has_stopped(&self) -> bool {
         self.observed_state().is_terminal()
@@ -138,5 +165,29 @@ mod tests {
             .collect();
         assert_eq!(terminal.first(), Some(&TaskState::Complete));
         assert_eq!(terminal.len(), 6);
+    }
+
+    #[test]
+    fn the_failed_step_is_parsed_from_the_texts_of_dockerd() {
+        let step = |state: TaskState, message: &str, err: &str| {
+            let status = TaskStatus {
+                state: state.into(),
+                message: message.into(),
+                err: err.into(),
+                ..TaskStatus::default()
+            };
+            let task = Task {
+                status: Some(status),
+                ..Task::default()
+            };
+            task.failed_step()
+        };
+        let (rejected, failed) = (TaskState::Rejected, TaskState::Failed);
+        assert_eq!(step(rejected, "preparing", ""), Some(FailedStep::Prepare));
+        assert_eq!(step(rejected, "started", ""), None);
+        assert_eq!(step(TaskState::Preparing, "preparing", ""), None);
+        let error = "starting container failed: no such device";
+        assert_eq!(step(failed, "starting", error), Some(FailedStep::Start));
+        assert_eq!(step(failed, "started", ""), Some(FailedStep::Run));
     }
 }

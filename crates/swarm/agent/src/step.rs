@@ -5,6 +5,7 @@
 
 use skep_objects::explain::OUT_OF_MEMORY;
 use skep_objects::swarmkit::TaskState;
+use skep_objects::task_state::PREPARING_MESSAGE;
 
 use crate::executor::TaskError;
 
@@ -77,7 +78,7 @@ pub enum StepResult {
 pub fn message(state: TaskState) -> &'static str {
     match state {
         TaskState::Accepted => "accepted",
-        TaskState::Preparing => "preparing",
+        TaskState::Preparing => PREPARING_MESSAGE,
         TaskState::Ready => "prepared",
         TaskState::Starting => "starting",
         TaskState::Running => "started",

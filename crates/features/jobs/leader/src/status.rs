@@ -3,7 +3,9 @@
 use prost_types::Timestamp;
 use skep_manager::support::reads_cronjob_labels;
 use skep_objects::api::encode::unix_time;
-use skep_objects::jobs::{HOOK_MESSAGE, Run, RunResult, SCHEDULED_MESSAGE, ServiceRuns, Trigger};
+use skep_objects::jobs::{
+    HOOK_FAILED_MESSAGE, HOOK_MESSAGE, Run, RunResult, SCHEDULED_MESSAGE, ServiceRuns, Trigger,
+};
 use skep_objects::problems::{Level, Problem, Subject};
 use skep_objects::swarmkit::update_status::UpdateState;
 use skep_objects::swarmkit::{Service, UpdateStatus};
@@ -76,7 +78,7 @@ pub fn describe(view: &View, service: &mut Service) {
     } else if let Some(failure) = hook.failure {
         (
             UpdateState::Paused,
-            format!("update not applied, because {failure}"),
+            format!("{HOOK_FAILED_MESSAGE} {failure}"),
         )
     } else if service.job_status.is_some()
         && service.update_status.is_none()

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use skep_objects::swarmkit::{Task, TaskState};
+use skep_objects::task_state::FailedStep;
 use skep_store::View;
 use skep_store::records::{Json, NamedRecord, Record};
 
@@ -107,9 +108,7 @@ fn name(source: &str, service: &str, slot: u64) -> String {
 /// Whether the task has ended or was given up before its program could write anything.
 #[must_use]
 pub fn has_never_run(task: &Task) -> bool {
-    // SwarmKit has no other sign of this than the text.
-    let error = task.status.as_ref().map_or("", |it| &it.err);
     has_never_started(task)
-        || error.starts_with("starting container failed")
+        || task.failed_step() == Some(FailedStep::Start)
         || !is_live(task) && task.observed_state() < TaskState::Ready
 }

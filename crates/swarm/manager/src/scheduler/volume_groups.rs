@@ -4,7 +4,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use skep_objects::swarmkit::{Task, TaskState};
+use skep_objects::swarmkit::Task;
+use skep_objects::task_state::FailedStep;
 use skep_store::View;
 
 use super::volumes::{VolumeChoices, cluster_mounts};
@@ -130,7 +131,5 @@ fn has_command_failed(view: &View, service: &str) -> bool {
             .and_then(|it| it.created_at)
             .map(|it| (it.seconds, it.nanos))
     });
-    last.and_then(|it| it.status.as_ref()).is_some_and(|it| {
-        it.state() == TaskState::Failed && !it.err.starts_with("starting container failed")
-    })
+    last.is_some_and(|it| it.failed_step() == Some(FailedStep::Run))
 }

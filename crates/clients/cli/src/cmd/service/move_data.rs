@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use skep_client::{escape, filters, url};
-use skep_objects::jobs::SCHEDULED_MESSAGE;
+use skep_objects::jobs::UpdateKind;
 use skep_objects::local_data::{MoveRequest, SlotData};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -97,7 +97,9 @@ impl Move {
         let replicas = service["Spec"]["Mode"]["Replicated"]["Replicas"]
             .as_u64()
             .unwrap_or(0);
-        if replicas == 0 || text(service, "/UpdateStatus/Message").starts_with(SCHEDULED_MESSAGE) {
+        if replicas == 0
+            || UpdateKind::parse(text(service, "/UpdateStatus/Message")) == UpdateKind::ScheduledJob
+        {
             return Progress::NeedsNoTask;
         }
         let is_moved = |task: &&Value| data.iter().any(|it| task["Slot"] == it.slot);

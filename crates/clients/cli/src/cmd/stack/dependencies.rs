@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use skep_client::url;
+use skep_objects::jobs::UpdateKind;
 
 use crate::cmd::objects::text;
 use crate::compose::Condition;
@@ -90,9 +91,7 @@ impl ServiceState {
             .ok_or_else(|| CliError::new(format!("service {name} no longer exists")))?;
         // Its old tasks still run, but the services that depend on it may need the migration.
         let message = text(service, "/UpdateStatus/Message");
-        if service["UpdateStatus"]["State"] == "paused"
-            && message.contains(skep_objects::jobs::HOOK_MESSAGE)
-        {
+        if UpdateKind::parse(message) == UpdateKind::HookFailed {
             return Err(CliError::new(format!("service {name}: {message}")));
         }
         let filter =

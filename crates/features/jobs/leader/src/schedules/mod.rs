@@ -5,7 +5,7 @@ mod ticks;
 
 use skep_manager::support::{ControlError, Hold, is_over};
 use skep_objects::SCHEDULE_LABEL;
-use skep_objects::jobs::{RESTART_MESSAGE, Run, RunResult, Trigger};
+use skep_objects::jobs::{RESTART_MESSAGE, Run, RunResult, Trigger, UpdateKind};
 use skep_objects::swarmkit::update_status::UpdateState;
 use skep_objects::swarmkit::{JobStatus, Service, UpdateStatus, Version};
 use skep_store::{StoreObject as _, Tx};
@@ -117,7 +117,9 @@ pub fn advance(tx: &mut Tx, service: &Service, step: &mut Step) -> Result<()> {
 
     let status = service.update_status.as_ref().filter(|_| !schedule.is_job);
     let is_deploying = hook.pending.is_some()
-        || status.is_some_and(|it| outcome::is_in_progress(it) && it.message != RESTART_MESSAGE);
+        || status.is_some_and(|it| {
+            outcome::is_in_progress(it) && it.kind() != UpdateKind::ScheduledRestart
+        });
     if state.waiting.is_some() && is_busy && schedule.overlap == Overlap::Replace && !is_deploying {
         if schedule.is_job {
             state.is_replacing = true;

@@ -17,6 +17,7 @@ use skep_engine::{EngineError, HealthState, Phase, RemoveOptions};
 use skep_objects::ErrorKind;
 use skep_objects::problems::ENDED_WITH_HOST;
 use skep_objects::swarmkit::{ContainerStatus, LogSubscriptionOptions, PortStatus, Task};
+use skep_objects::task_state::START_FAILED;
 use skep_objects::timestamp;
 use skep_supervisor::Degradation;
 use tokio::sync::watch;
@@ -251,7 +252,7 @@ impl Controller for EngineController {
             let started = run_to_end(async move { engine.start(&name).await });
             match log_phase("start", started).await {
                 Err(e) if e.kind() != ErrorKind::NotModified => {
-                    let failed = TaskError::Fatal(format!("starting container failed: {e}"));
+                    let failed = TaskError::Fatal(format!("{START_FAILED}: {e}"));
                     return Err(volume_wait(&e).unwrap_or(failed));
                 }
                 _ => {}

@@ -3,6 +3,7 @@
 use std::mem::discriminant;
 
 use prost_types::Timestamp;
+use skep_objects::jobs::{UNRESOLVED_MESSAGE, UpdateKind};
 use skep_objects::swarmkit::{
     JobStatus, Service, ServiceSpec, UpdateServiceRequest, UpdateServiceResponse, UpdateStatus,
     Version, update_service_request::Rollback, update_status::UpdateState,
@@ -11,8 +12,6 @@ use skep_store::Tx;
 
 use super::{Answer, check, find, is_job};
 use crate::control::{error::ControlError, replicated_volume, validate::validate_service_spec};
-
-const NOT_APPLIED: &str = "update not applied";
 
 /// Replaces a service's spec, or restores the previous one.
 pub fn update(tx: &mut Tx, request: UpdateServiceRequest) -> Answer<UpdateServiceResponse> {
@@ -93,7 +92,7 @@ fn show_as_paused(service: &mut Service, image: &str, now: Timestamp) {
         !matches!(
             it.state(),
             UpdateState::Completed | UpdateState::RollbackCompleted
-        ) && !it.message.starts_with(NOT_APPLIED)
+        ) && it.kind() != UpdateKind::UnresolvedImage
     };
     if service.update_status.as_ref().is_some_and(is_unfinished) {
         return;
@@ -102,14 +101,14 @@ fn show_as_paused(service: &mut Service, image: &str, now: Timestamp) {
         state: UpdateState::Paused.into(),
         started_at: Some(now),
         completed_at: None,
-        message: format!("{NOT_APPLIED}, because image {image} cannot be resolved"),
+        message: format!("{UNRESOLVED_MESSAGE} {image} cannot be resolved"),
     });
 }
 
 fn roll_back(service: &mut Service, now: Timestamp) -> Answer<()> {
     // `update || rollback` must not undo the update before the one that was not applied.
     let status = service.update_status.as_ref();
-    if !status.is_some_and(|it| it.message.starts_with(NOT_APPLIED)) {
+    if status.map(UpdateStatus::kind) != Some(UpdateKind::UnresolvedImage) {
         let Some(previous) = service.previous_spec.take() else {
             let text = format!("service {} does not have a previous spec", service.id);
             return Err(ControlError::Precondition(text));

@@ -11,6 +11,7 @@ mod trace;
 
 use std::time::Duration;
 
+use skep_objects::jobs::UpdateKind;
 use skep_objects::swarmkit::{
     Service, Task, UpdateConfig, UpdateStatus, Version,
     update_config::{FailureAction, UpdateOrder},
@@ -273,7 +274,7 @@ fn fail(
     let is_restart = service
         .update_status
         .as_ref()
-        .is_some_and(|it| it.message == skep_objects::jobs::RESTART_MESSAGE);
+        .is_some_and(|it| it.kind() == UpdateKind::ScheduledRestart);
     let rolls_back = config.on_failure == FailureAction::Rollback
         && !is_restart
         && !config.is_rollback

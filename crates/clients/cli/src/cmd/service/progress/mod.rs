@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use skep_client::url;
-use skep_objects::jobs::{HOOK_MESSAGE, SCHEDULED_MESSAGE};
+use skep_objects::jobs::UpdateKind;
 
 use self::job::JobProgress;
 use self::running::ReplicaProgress;
@@ -102,7 +102,7 @@ impl ProgressView {
         loop {
             let service = self.after_hook(context, id).await?;
             let message = text(&service, "/UpdateStatus/Message");
-            if message.starts_with(SCHEDULED_MESSAGE) {
+            if UpdateKind::parse(message) == UpdateKind::ScheduledJob {
                 self.lines.print(&format!("{shown} is {message}\n"));
                 return scheduled::await_manual_run(
                     context,
@@ -181,7 +181,7 @@ impl ProgressView {
         loop {
             let service = context.client.get(&format!("/services/{id}")).await?;
             let message = text(&service, "/UpdateStatus/Message");
-            if !message.starts_with(HOOK_MESSAGE) {
+            if UpdateKind::parse(message) != UpdateKind::HookRunning {
                 return Ok(service);
             }
             if shown != message {
