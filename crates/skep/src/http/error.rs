@@ -37,7 +37,7 @@ impl ApiError {
     }
 
     pub fn no_route() -> Self {
-        Self::not_found("page not found")
+        Self::not_found(skep_objects::api::error::NO_ROUTE)
     }
 
     /// Temporarily unavailable.

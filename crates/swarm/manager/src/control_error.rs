@@ -27,7 +27,7 @@ pub enum ControlError {
     #[error("{0}")]
     Unimplemented(String),
     /// The request is based on an older version of the object.
-    #[error("update out of sequence")]
+    #[error("{}", skep_objects::api::error::OUT_OF_SEQUENCE)]
     OutOfSequence,
     /// The store refuses the change.
     #[error(transparent)]

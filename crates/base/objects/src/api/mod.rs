@@ -10,6 +10,7 @@ pub mod config;
 pub mod container;
 pub mod decode;
 pub mod encode;
+pub mod error;
 pub mod events;
 pub mod exec;
 pub mod image;

@@ -8,9 +8,8 @@ use serde_json::Value;
 use skep_client::url;
 
 use crate::context::Context;
-use crate::error::CliError;
+use crate::error::{CliError, ErrorCause, cause_of};
 
-const OUT_OF_SEQUENCE: &str = "update out of sequence";
 const MAX_RETRIES: usize = 10;
 
 #[derive(Debug)]
@@ -45,7 +44,7 @@ impl<'a> Update<'a> {
         let mut version = version_of(self.read);
         for _ in 0..MAX_RETRIES {
             let error = match self.send_at(context, version, body).await {
-                Err(error) if error.message.contains(OUT_OF_SEQUENCE) => error,
+                Err(error) if cause_of(&error) == ErrorCause::OutOfSequence => error,
                 answer => return answer,
             };
             let current = context.client.get(self.path).await?;

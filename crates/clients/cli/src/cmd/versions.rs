@@ -14,7 +14,7 @@ pub(crate) use skep_objects::VERSION_OF_LABEL;
 
 use super::objects::text;
 use crate::context::Context;
-use crate::error::CliError;
+use crate::error::{CliError, ErrorCause, cause_of};
 
 /// Longest name of a secret or config.
 const MAX_NAME_LENGTH: usize = 64;
@@ -189,7 +189,7 @@ pub(crate) async fn remove_superseded(
 
 /// Whether the daemon refused an update because the content would change.
 pub(crate) fn is_change_of_content(error: &CliError) -> bool {
-    error.message.contains("only updates to Labels are allowed")
+    cause_of(error) == ErrorCause::Immutable
 }
 
 #[cfg(test)]

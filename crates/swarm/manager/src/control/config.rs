@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use skep_objects::{
+    api::error::IMMUTABLE,
     ids::new_id,
     swarmkit::{
         Config, ConfigSpec, CreateConfigRequest, CreateConfigResponse, GetConfigRequest,
@@ -91,9 +92,7 @@ pub fn update(tx: &mut Tx, request: UpdateConfigRequest) -> Answer<UpdateConfigR
     };
     let other_data = !spec.data.is_empty() && spec.data != stored.data;
     if name(&spec) != name(&stored) || other_data {
-        return Err(ControlError::Invalid(
-            "only updates to Labels are allowed".to_owned(),
-        ));
+        return Err(ControlError::Invalid(IMMUTABLE.to_owned()));
     }
     let mut changed = Config::clone(&config);
     changed.meta.get_or_insert_default().version = Some(version);

@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use skep_objects::{
+    api::error::IMMUTABLE,
     ids::new_id,
     swarmkit::{
         CreateSecretRequest, CreateSecretResponse, GetSecretRequest, GetSecretResponse,
@@ -98,9 +99,7 @@ pub fn update(tx: &mut Tx, request: UpdateSecretRequest) -> Answer<UpdateSecretR
         )));
     }
     if name(&spec) != name(&stored) || other_data || spec.driver != stored.driver {
-        return Err(ControlError::Invalid(
-            "only updates to Labels are allowed".to_owned(),
-        ));
+        return Err(ControlError::Invalid(IMMUTABLE.to_owned()));
     }
     let mut changed = Secret::clone(&secret);
     changed.meta.get_or_insert_default().version = Some(version);

@@ -33,7 +33,7 @@ pub enum TxError {
         holder: String,
     },
     /// The object was written since the caller read it.
-    #[error("update out of sequence")]
+    #[error("{}", skep_objects::api::error::OUT_OF_SEQUENCE)]
     OutOfSequence {
         /// Kind of the object.
         kind: Kind,

@@ -7,7 +7,7 @@ use super::body::{CREDENTIALS_DIR, create_body};
 use crate::cmd::image::pull_image;
 use crate::cmd::objects::text;
 use crate::context::Context;
-use crate::error::CliError;
+use crate::error::{CliError, ErrorCause, cause_of};
 use crate::grammar::Matches;
 use crate::opts::platform;
 use crate::program;
@@ -115,7 +115,7 @@ pub(super) async fn create_container(
         Err(error)
             if pull == "missing"
                 && error.is_not_found()
-                && error.message.contains("No such image") =>
+                && cause_of(&error) == ErrorCause::NoSuchImage =>
         {
             if !quiet {
                 eprintln!(

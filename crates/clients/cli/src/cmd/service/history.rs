@@ -5,7 +5,7 @@ use skep_client::escape;
 
 use crate::cmd::objects::text;
 use crate::context::Context;
-use crate::error::CliError;
+use crate::error::{CliError, ErrorCause, cause_of};
 use crate::grammar::Matches;
 use crate::output::{go_duration, of_unix, table};
 
@@ -16,7 +16,7 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
         .await;
     if found
         .as_ref()
-        .is_err_and(|it| it.reason() == "page not found")
+        .is_err_and(|it| cause_of(it) == ErrorCause::NoRoute)
     {
         crate::cmd::manager_support::require(context, "schedules and hooks").await?;
     }

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::cmd::objects::text;
 use crate::context::Context;
-use crate::error::CliError;
+use crate::error::{CliError, ErrorCause, cause_of};
 use crate::grammar::Matches;
 
 /// The API has no events for moves and tasks.
@@ -166,8 +166,8 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
     let path = format!("/services/{}/move", wanted.service_id);
     request(context, &path, Some(&json!(body)))
         .await
-        .map_err(|error| match error.reason() {
-            "page not found" => CliError::new("this manager cannot move data: upgrade it first"),
+        .map_err(|error| match cause_of(&error) {
+            ErrorCause::NoRoute => CliError::new("this manager cannot move data: upgrade it first"),
             _ => error,
         })?;
     if matches.flag("detach") {

@@ -11,7 +11,7 @@ use crate::cmd::objects::text;
 use crate::cmd::versions;
 use crate::compose::Stack;
 use crate::context::Context;
-use crate::error::CliError;
+use crate::error::{CliError, ErrorCause, cause_of};
 
 /// How long tasks of removed services may hold on to a network.
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -104,7 +104,7 @@ async fn remove(context: &Context, kind: &str, id: &str) -> Result<(), CliError>
             Err(error) if error.is_not_found() => return Ok(()),
             Err(error)
                 if kind == "network"
-                    && error.message.contains("in use")
+                    && cause_of(&error) == ErrorCause::InUse
                     && Instant::now() < deadline => {}
             Err(error) => return Err(error),
         }

@@ -6,7 +6,7 @@ use super::unlock::print_unlock_key;
 use super::{print_firewall_ports, print_join_command, spec};
 use crate::cmd::servers;
 use crate::context::Context;
-use crate::error::CliError;
+use crate::error::{CliError, ErrorCause, cause_of};
 use crate::grammar::Matches;
 use crate::opts::listen_addr;
 use crate::program;
@@ -51,10 +51,7 @@ pub(super) async fn init(context: &Context, matches: &Matches) -> Result<(), Cli
         .post("/swarm/init", &body)
         .await
         .map_err(|mut error| {
-            if error
-                .message
-                .contains("could not choose an IP address to advertise")
-            {
+            if cause_of(&error) == ErrorCause::AmbiguousAdvertiseAddress {
                 error
                     .message
                     .push_str(" - specify one with --advertise-addr");

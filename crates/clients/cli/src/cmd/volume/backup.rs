@@ -13,7 +13,7 @@ use skep_client::{escape, json_lines, url};
 use crate::cmd::image::show_progress;
 use crate::cmd::objects::text;
 use crate::context::Context;
-use crate::error::CliError;
+use crate::error::{CliError, ErrorCause, cause_of};
 use crate::grammar::{Arity, Command, Matches, command};
 use crate::output::{Format, Item, List, Row, ago, bytes_decimal, local_text, moment};
 use crate::prompt::{Echo, prompt};
@@ -111,11 +111,10 @@ impl Credentials {
 
     /// Asks to confirm the password of a new repository, where a typo would go unnoticed.
     async fn confirm(&self, context: &Context, repository: &str) -> Result<(), CliError> {
-        let is_new = |error: &CliError| error.to_string().contains("there are no backups in ");
         let is_new = self.is_typed
             && list(context, &[("from", repository)], self)
                 .await
-                .is_err_and(|it| is_new(&it));
+                .is_err_and(|it| it.is_not_found() && cause_of(&it) != ErrorCause::NoRoute);
         if is_new && self.found[PASSWORD] != prompt("Confirm password: ", Echo::Off)? {
             return Err(CliError::new("the passwords do not match"));
         }
