@@ -76,19 +76,23 @@ where
     client.unary(request, path, codec).await
 }
 
+/// Whether the connection was refused, or closed before the request was sent. Even a write can then be repeated.
+pub fn was_never_sent(status: &tonic::Status) -> bool {
+    let mut of_hyper = causes(status).filter_map(|cause| cause.downcast_ref::<hyper::Error>());
+    of_hyper.any(hyper::Error::is_canceled)
+        || refusal(status) == Some(io::ErrorKind::ConnectionRefused)
+}
+
 /// An error and its causes, the innermost last.
-fn causes<'a>(
-    error: &'a tonic::transport::Error,
-) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
-    let first: &'a (dyn Error + 'static) = error;
-    std::iter::successors(Some(first), |error| {
+fn causes<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
+    std::iter::successors(Some(error), |error| {
         let error: &'a (dyn Error + 'static) = *error;
         error.source()
     })
 }
 
 /// The kernel's error for the connection attempt, if there is one.
-fn refusal(error: &tonic::transport::Error) -> Option<io::ErrorKind> {
+fn refusal(error: &(dyn Error + 'static)) -> Option<io::ErrorKind> {
     let mut kinds =
         causes(error).filter_map(|cause| Some(cause.downcast_ref::<io::Error>()?.kind()));
     kinds.find(|kind| {
@@ -309,5 +313,23 @@ impl Service<Uri> for Dialer {
 
     fn call(&mut self, _uri: Uri) -> Self::Future {
         Box::pin(self.clone().dial())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn only_a_local_connection_error_proves_that_a_request_was_never_sent() {
+        // Bound but not listening, so connections are refused.
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+        let url = format!("http://{}", socket.local_addr().unwrap());
+        let channel = Endpoint::from_shared(url).unwrap().connect_lazy();
+        let answer = call::<(), ()>(channel, "Service", "Method", tonic::Request::new(())).await;
+        assert!(was_never_sent(&answer.unwrap_err()));
+        let of_server = tonic::Status::unavailable("external CA: Connection refused");
+        assert!(!was_never_sent(&of_server));
     }
 }

@@ -42,7 +42,7 @@ pub use bootstrap::{
 pub use cfssl::{CfsslError, SignRequest, reach_external_ca, sign_by_external_ca};
 pub use client::{
     CALL_TIMEOUT, CONNECTION_WINDOW_BYTES, ConnectError, STREAM_WINDOW_BYTES, call, connect,
-    connect_lazy, connect_local,
+    connect_lazy, connect_local, was_never_sent,
 };
 pub use control_socket::remove_task;
 pub use forward::{ForwardLayer, Leader, LeaderLink};

@@ -81,18 +81,11 @@ fn is_answered_here(method: &str, quorum: &Quorum) -> bool {
 
 /// Whether the request had no effect, so that it can be repeated.
 fn was_not_taken(status: &Status) -> bool {
-    let refused = [
-        CommitError::NotLeader.to_string(),
-        CommitError::Transferring.to_string(),
-    ];
-    // The connection ended before the request was sent.
-    let is_unsent =
-        status.code() == Code::Cancelled && status.message() == "operation was canceled";
-    is_unsent
+    // Released leaders send the same code for a write with an unknown outcome, so only the text differs.
+    let is = |error: CommitError| status.message().contains(&error.to_string());
+    skep_rpc::was_never_sent(status)
         || status.code() == Code::Unavailable
-            && (refused.iter().any(|text| status.message().contains(text))
-                || status.message().contains("tcp connect error")
-                || status.message().contains("Connection refused"))
+            && (is(CommitError::NotLeader) || is(CommitError::Transferring))
 }
 
 /// A read is also repeated after its connection broke. A status that the leader has sent has no source.
