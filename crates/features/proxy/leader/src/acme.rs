@@ -14,6 +14,7 @@ use super::budget::Permit;
 use super::ca::CaConfig;
 use super::challenge::{ChallengeSolver, POLLING};
 use super::leaf::Leaf;
+use super::order_error::OrderError;
 use super::server::FrontStates;
 use super::stored;
 use super::web::Web;
@@ -50,9 +51,9 @@ pub(super) async fn order(
     directory: &str,
     spec: &OrderSpec,
     permit: Permit,
-) -> Result<FrontCertificate, String> {
+) -> Result<FrontCertificate, OrderError> {
     let names = &spec.names;
-    let failed = |error: instant_acme::Error| format!("{directory}: {error}");
+    let failed = |error: instant_acme::Error| OrderError::from(error).at(directory);
     let ready = async {
         let (mut order, account) = {
             // One at a time, or each would open an account.
@@ -67,8 +68,8 @@ pub(super) async fn order(
         );
         let proven = solver.solve(&mut order, account.key_thumbprint()).await;
         solver.clean_up().await;
-        proven.map_err(|error| format!("{directory}: {error}"))?;
-        Ok::<Order, String>(order)
+        proven.map_err(|error| error.at(directory))?;
+        Ok::<Order, OrderError>(order)
     };
     let mut order = match ready.await {
         Ok(order) => order,
@@ -97,7 +98,7 @@ async fn place(
     web: &Web,
     directory: &str,
     spec: &OrderSpec,
-) -> Result<(Order, Account), String> {
+) -> Result<(Order, Account), OrderError> {
     let identifiers: Vec<Identifier> = spec.names.iter().cloned().map(Identifier::Dns).collect();
     let (mut replaces, mut successor) = (spec.replaces.clone(), None);
     let mut account = account(store, web, &spec.ca, directory).await?;
@@ -116,7 +117,7 @@ async fn place(
             .as_ref()
             .filter(|name| !account.profiles().any(|it| it.name == *name))
         {
-            return Err(format!("{directory}: the CA has no profile {profile:?}"));
+            return Err(format!("{directory}: the CA has no profile {profile:?}").into());
         }
         let error = match account.new_order(&new).await {
             Ok(order) => {
@@ -125,19 +126,15 @@ async fn place(
                 }
                 return Ok((order, account));
             }
-            Err(error) => format!("{directory}: {error}"),
+            Err(error) => OrderError::from(error).at(directory),
         };
-        if error.contains("rateLimited") || web.retry_at().is_some() {
+        if error.is_rate_limited || web.retry_at().is_some() {
             return Err(error);
         }
         if replaces.take().is_some() {
             continue;
         }
-        if successor.is_some()
-            || !["accountDoesNotExist", "unauthorized"]
-                .iter()
-                .any(|it| error.contains(it))
-        {
+        if successor.is_some() || !error.is_account_refused {
             return Err(error);
         }
         // A private CA may have been set up again. The stored account stays unless the new one works.
@@ -156,7 +153,8 @@ pub(super) async fn update_contact(
 ) -> Result<(), String> {
     let contact: Vec<&str> = ca.contact.iter().map(String::as_str).collect();
     account(store, &Web::new()?, ca, directory)
-        .await?
+        .await
+        .map_err(|error| error.message)?
         .update_contacts(&contact)
         .await
         .map_err(|error| error.to_string())
@@ -168,17 +166,16 @@ async fn account(
     web: &Web,
     ca: &CaConfig,
     directory: &str,
-) -> Result<Account, String> {
-    let failed = |error: instant_acme::Error| format!("{directory}: {error}");
+) -> Result<Account, OrderError> {
+    let failed = |error: instant_acme::Error| OrderError::from(error).at(directory);
     let builder = Account::builder_with_http(Box::new(web.clone()));
     let stored = StoredAccount::get(&store.view(), directory).map_err(|error| error.to_string())?;
     if let Some(StoredAccount(credentials)) = stored {
         return builder.from_credentials(credentials).await.map_err(failed);
     }
     let (account, credentials) = open_account(web, ca, directory).await.map_err(failed)?;
-    stored::put(store, directory, credentials)
-        .await
-        .map(|()| account)
+    stored::put(store, directory, credentials).await?;
+    Ok(account)
 }
 
 async fn open_account(

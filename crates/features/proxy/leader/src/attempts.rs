@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use skep_store::records::{Json, Record};
 use skep_store::{Store, View};
 
+use super::order_error::OrderError;
 use super::stored;
 
 /// The delay before the first retry. It doubles with each further failure.
@@ -42,19 +43,22 @@ impl Record for Attempt {
 
 impl Attempt {
     /// What follows an order that has just ended.
-    pub fn after(before: Option<&Self>, names: &[String], cause: Option<String>, now: i64) -> Self {
+    pub fn after(
+        before: Option<&Self>,
+        names: &[String],
+        cause: Option<OrderError>,
+        now: i64,
+    ) -> Self {
         let failures = match &cause {
             Some(_) => before.map_or(0, |before| before.failures) + 1,
             None => 0,
         };
         let doubled = FIRST_PAUSE_SECONDS << failures.saturating_sub(1).min(16);
-        let is_limited = cause
-            .as_ref()
-            .is_some_and(|cause| cause.contains("rateLimited"));
+        let is_limited = cause.as_ref().is_some_and(|cause| cause.is_rate_limited);
         let least = if is_limited { LIMITED_PAUSE_SECONDS } else { 0 };
         Self {
             names: names.to_vec(),
-            cause: cause.unwrap_or_default(),
+            cause: cause.unwrap_or_default().message,
             failures,
             next_try: now + doubled.min(LONGEST_PAUSE_SECONDS).max(least),
             ..Self::default()
@@ -75,9 +79,6 @@ impl Attempt {
 
     /// Applies the CA's `Retry-After` or rate limit to an order that has failed.
     pub fn obey(&mut self, directory: &str, retry_at: Option<i64>, now: i64) {
-        if self.cause.is_empty() || retry_at.is_none() && !self.cause.contains("rateLimited") {
-            return;
-        }
         directory.clone_into(&mut self.limited_by);
         self.next_try = retry_at.map_or(self.next_try, |at| {
             at.clamp(now + FIRST_PAUSE_SECONDS, now + MAX_RETRY_AFTER_SECONDS)
@@ -139,7 +140,7 @@ mod tests {
     async fn an_order_that_failed_is_no_obstacle_to_the_certificate() {
         let store = Store::in_memory();
         let names = ["a.example.com".to_owned()];
-        let failed = Attempt::after(None, &names, Some("refused".to_owned()), 1_000);
+        let failed = Attempt::after(None, &names, Some("refused".into()), 1_000);
         keep(&store, &failed).await.unwrap();
         let certificate = skep_objects::skep_v1::FrontCertificate {
             names: names.to_vec(),
@@ -157,12 +158,16 @@ mod tests {
     fn pauses_grow_with_failures_and_where_an_authority_asks_for_it() {
         let names = ["a.example.com".to_owned()];
         let failed = |before: Option<&Attempt>, cause: &str| {
-            Attempt::after(before, &names, Some(cause.to_owned()), 1_000)
+            Attempt::after(before, &names, Some(cause.into()), 1_000)
         };
         let first = failed(None, "refused");
         let second = failed(Some(&first), "refused");
         assert_eq!([first.next_try, second.next_try], [1_060, 1_120]);
-        let limited = failed(Some(&second), "rateLimited: too many");
+        let limit = OrderError {
+            is_rate_limited: true,
+            ..OrderError::from("too many")
+        };
+        let limited = Attempt::after(Some(&second), &names, Some(limit), 1_000);
         assert_eq!(limited.next_try, 4_600);
         let late = Attempt {
             failures: 40,

@@ -14,6 +14,7 @@ use sha2::{Digest as _, Sha256};
 use skep_acme_dns::{Provider, Records};
 use skep_objects::skep_v1::FrontCertificate;
 
+use super::order_error::OrderError;
 use super::server::{Challenges, FrontStates};
 
 /// For validation and issuance, which take some CAs more than a minute.
@@ -47,12 +48,11 @@ impl<'a> ChallengeSolver<'a> {
     }
 
     /// Publishes the challenge responses, and waits until the CA has validated them.
-    pub async fn solve(&mut self, order: &mut Order, thumbprint: &str) -> Result<(), String> {
+    pub async fn solve(&mut self, order: &mut Order, thumbprint: &str) -> Result<(), OrderError> {
         let mut dns_error = String::new();
-        let failed = |error: instant_acme::Error| error.to_string();
         let mut authorizations = order.authorizations();
         while let Some(authorization) = authorizations.next().await {
-            let mut authorization = authorization.map_err(failed)?;
+            let mut authorization = authorization?;
             if authorization.status == AuthorizationStatus::Valid {
                 continue;
             }
@@ -87,13 +87,15 @@ impl<'a> ChallengeSolver<'a> {
             }
             self.states.replace_challenges(&before, &self.shown);
             self.states.wait_for_acks().await;
-            challenge.set_ready().await.map_err(failed)?;
+            challenge.set_ready().await?;
         }
-        match order.poll_ready(&POLLING).await {
-            Ok(OrderStatus::Ready) => Ok(()),
-            Ok(_) => Err(refusal(order).await + &dns_error),
-            Err(error) => Err(failed(error) + &dns_error),
-        }
+        let mut error = match order.poll_ready(&POLLING).await {
+            Ok(OrderStatus::Ready) => return Ok(()),
+            Ok(_) => refusal(order).await,
+            Err(error) => OrderError::from(error),
+        };
+        error.message += &dns_error;
+        Err(error)
     }
 
     /// `thumbprint` is that of the account's key (RFC 8555, 8.4).
@@ -163,8 +165,8 @@ fn name_of(asked: &AuthorizationState) -> String {
 }
 
 /// The CA's reasons for the failed validation.
-async fn refusal(order: &mut Order) -> String {
-    let mut reasons = Vec::new();
+async fn refusal(order: &mut Order) -> OrderError {
+    let (mut reasons, mut problems) = (Vec::new(), Vec::new());
     let mut authorizations = order.authorizations();
     while let Some(Ok(authorization)) = authorizations.next().await {
         let name = name_of(&authorization);
@@ -172,11 +174,12 @@ async fn refusal(order: &mut Order) -> String {
             .challenges
             .iter()
             .filter_map(|it| it.error.as_ref());
+        problems.extend(errors.clone().cloned());
         reasons.extend(errors.map(|error| format!("{name}: {error}")));
     }
     match reasons.is_empty() {
-        true => "the CA did not reach this swarm at the domain".to_owned(),
-        false => reasons.join("; "),
+        true => "the CA did not reach this swarm at the domain".into(),
+        false => OrderError::of_problems(reasons.join("; "), &problems),
     }
 }
 

@@ -32,6 +32,7 @@ mod inventory;
 mod leaf;
 mod listing;
 mod older_managers;
+mod order_error;
 mod private_ca;
 mod references;
 mod removed_traefik;

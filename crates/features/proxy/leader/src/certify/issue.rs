@@ -5,6 +5,7 @@ use skep_store::Store;
 use crate::acme::{self, OrderSpec};
 use crate::attempts::{self, Attempt};
 use crate::budget::{Permit, Refusal};
+use crate::order_error::OrderError;
 use crate::private_ca::PrivateCa;
 use crate::server::FrontStates;
 use crate::stored::{self, now};
@@ -26,8 +27,8 @@ pub(super) async fn issue(
             Err(cause) => Err(cause),
         },
     };
-    let attempt =
-        attempt.unwrap_or_else(|cause| Attempt::after(before, &spec.names, Some(cause), now()));
+    let attempt = attempt
+        .unwrap_or_else(|cause| Attempt::after(before, &spec.names, Some(cause.into()), now()));
     if let Err(error) = attempts::keep(
         store,
         &Attempt {
@@ -74,18 +75,18 @@ async fn order(
             ));
         }
     };
-    let kept = async {
-        stored::keep(
-            store,
-            acme::order(store, states, &web, directory, spec, permit).await?,
-        )
-        .await
-    }
-    .await;
+    let kept = match acme::order(store, states, &web, directory, spec, permit).await {
+        Ok(issued) => stored::keep(store, issued).await.map_err(OrderError::from),
+        Err(error) => Err(error),
+    };
     if kept.is_ok() {
         tracing::info!(?names, "certificate obtained");
     }
+    let retry_at = web.retry_at();
+    let must_wait = matches!(&kept, Err(error) if error.is_rate_limited || retry_at.is_some());
     let mut attempt = Attempt::after(before, names, kept.err(), now());
-    attempt.obey(directory, web.retry_at(), now());
+    if must_wait {
+        attempt.obey(directory, retry_at, now());
+    }
     Ok(attempt)
 }
