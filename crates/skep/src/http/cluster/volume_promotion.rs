@@ -164,7 +164,9 @@ async fn await_end(manager: &Manager, volume: &str, promotion: &str) -> Result<(
             Err(status) => return Err(status.into()),
         };
         heard = tokio::time::Instant::now();
-        let state = ReplicaSet::of(&stored).ok().flatten().unwrap_or_default();
+        let state = ReplicaSet::of(&stored)
+            .map_err(|why| ApiError::internal(format!("volume {}: {why}", name_of(&stored))))?
+            .unwrap_or_default();
         let Some(conversion) = state.conversion.as_ref().filter(|it| it.id == promotion) else {
             return Ok(());
         };

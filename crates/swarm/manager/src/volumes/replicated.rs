@@ -45,18 +45,22 @@ pub fn restart_user(tx: &mut Tx, name: &str) -> Result<(), TxError> {
 
 /// Why an update has to leave the service's task running, and whether that is a failure.
 pub fn update_blocker(view: &View, service: &Service) -> Option<(String, bool)> {
-    let blockers = volume_mounts(service).filter_map(|mount| {
-        let replica_set = ReplicaSet::of(named(view, &mount.source)?).ok()??;
-        let conversion = replica_set.conversion.as_ref();
-        let conversion = conversion.filter(|it| it.changes_driver() && !it.is_swapping())?;
-        let why = format!(
-            "volume {}: {}",
-            mount.source,
-            replica_set.conversion_blocker()?
-        );
-        Some((why, conversion.failure.is_some()))
-    });
+    let volumes = volume_mounts(service).filter_map(|mount| named(view, &mount.source));
+    let blockers = volumes.filter_map(|volume| update_blocker_of(volume));
     blockers.max_by_key(|(_, has_failed)| *has_failed)
+}
+
+fn update_blocker_of(volume: &Volume) -> Option<(String, bool)> {
+    let name = volume.name();
+    let replica_set = match ReplicaSet::of(volume) {
+        Ok(state) => state?,
+        // The scheduler would not place the task's replacement.
+        Err(why) => return Some((format!("volume {name}: {why}"), true)),
+    };
+    let conversion = replica_set.conversion.as_ref();
+    let conversion = conversion.filter(|it| it.changes_driver() && !it.is_swapping())?;
+    let why = format!("volume {name}: {}", replica_set.conversion_blocker()?);
+    Some((why, conversion.failure.is_some()))
 }
 
 /// Why a node cannot have replicated volumes, if it cannot.
@@ -154,5 +158,11 @@ pub mod tests {
         };
         notes::set(&mut volume, "skep.copies", Some(r#"{"is_made":"yes"}"#));
         volume
+    }
+
+    #[test]
+    fn an_undecodable_state_pauses_an_update() {
+        let (why, has_failed) = update_blocker_of(&undecodable_volume()).unwrap();
+        assert!(has_failed && why.contains("cannot be decoded"), "{why}");
     }
 }

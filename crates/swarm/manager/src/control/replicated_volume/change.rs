@@ -30,8 +30,11 @@ pub(super) fn follow_mount(
     follow_labels(tx, &volume.id, old.as_ref(), mount)?;
     let new = driver_of(mount);
     let is_changed = new != old.as_ref().and_then(driver_of);
-    let present = ReplicaSet::of(volume).ok().flatten();
-    let present = present.and_then(|it| it.conversion);
+    let present = match state_of(volume) {
+        // A mount with the same driver needs no change of the state.
+        Err(_) if !is_changed => return Ok(()),
+        state => state?.conversion,
+    };
     let present = present.filter(Conversion::changes_driver);
     let has_failed = present.as_ref().is_some_and(|it| it.failure.is_some());
     if !is_changed && !has_failed {

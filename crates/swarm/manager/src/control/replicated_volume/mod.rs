@@ -295,4 +295,20 @@ mod tests {
             1
         );
     }
+
+    #[tokio::test]
+    async fn a_mount_keeps_its_driver_while_the_state_cannot_be_decoded() {
+        use skep_objects::swarmkit as proto;
+
+        let (store, volume) = (Store::in_memory(), undecodable_volume());
+        let created = store.update(|tx| tx.create_volume(volume.clone()));
+        created.await.unwrap();
+        let (spec, mut mount) = (proto::ServiceSpec::default(), proto::Mount::default());
+        mount.set_type(proto::mount::Type::Volume);
+        let options = mount.volume_options.get_or_insert_default();
+        options.driver_config.get_or_insert_default().name = skep_lease::DRIVER.into();
+        let refused = store.update(|tx| change::follow_mount(tx, &volume, (&spec, ""), &mount, ""));
+        let why = refused.await.unwrap_err().to_string();
+        assert!(why.contains("cannot be decoded"), "{why}");
+    }
 }
