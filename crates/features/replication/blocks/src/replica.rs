@@ -137,22 +137,30 @@ impl ReplicaImage {
         self.dir.join("staged")
     }
 
-    fn stored(&self) -> Option<Stored> {
-        let text = fs::read(self.dir.join("copy.json")).ok()?;
-        let stored = serde_json::from_slice(&text).ok()?;
-        self.image().exists().then_some(stored)
+    fn stored(&self) -> io::Result<Option<Stored>> {
+        match fs::read(self.dir.join("copy.json")) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            _ if !self.image().try_exists()? => Ok(None),
+            text => Ok(Some(serde_json::from_slice(&text?)?)),
+        }
     }
 
     /// The replica's snapshot; none before it is complete.
+    pub fn read_snapshot(&self) -> Result<Option<Snapshot>, ReplicaError> {
+        let failed = FileError::on("read", self.dir.join("copy.json"));
+        Ok(self.stored().map_err(failed)?.map(|it| it.snapshot))
+    }
+
+    /// The snapshot, if it can be read. `None` is no proof that the image may be overwritten.
     #[must_use]
     pub fn snapshot(&self) -> Option<Snapshot> {
-        Some(self.stored()?.snapshot)
+        self.read_snapshot().ok()?
     }
 
     /// The id of the group snapshot that the replica has, or will have after [`Self::open`].
     #[must_use]
     pub fn group_snapshot(&self) -> Option<u64> {
-        group_of(&self.received()).or_else(|| self.stored()?.group)
+        group_of(&self.received()).or_else(|| self.stored().ok()??.group)
     }
 
     /// Keeps the staged changes if `is_committed` says that another volume has applied its part of their snapshot. To
@@ -177,7 +185,7 @@ impl ReplicaImage {
     /// # Errors
     /// The disk fails.
     pub fn confirm(&self, snapshot: Snapshot) -> Result<(), ReplicaError> {
-        let group = self.stored().and_then(|stored| stored.group);
+        let group = self.stored().ok().and_then(|stored| stored?.group);
         self.store(&Stored { snapshot, group })
     }
 
@@ -229,7 +237,7 @@ impl ReplicaImage {
         from: impl Read,
         await_group: impl FnOnce(GroupSnapshot) -> bool,
     ) -> Result<Snapshot, ReplicaError> {
-        let known = self.snapshot();
+        let known = self.read_snapshot()?;
         if known.is_some_and(|known| known.epoch > parcel.epoch) {
             return Err(ReplicaError::Old(parcel.epoch));
         }

@@ -272,3 +272,15 @@ fn changes_of_a_group_are_applied_only_with_those_of_the_other_volumes() {
     replica.confirm(Snapshot { epoch: 1, at: 3 }).unwrap();
     assert_eq!(replica.group_snapshot(), Some(7));
 }
+
+#[test]
+fn a_replica_whose_snapshot_cannot_be_read_is_not_overwritten() {
+    let dir = tempfile::tempdir().unwrap();
+    let replica = ReplicaImage::open(dir.path()).unwrap();
+    std::fs::write(replica.image(), "newer").unwrap();
+    std::fs::write(dir.path().join("copy.json"), "{").unwrap();
+    let whole = stream(&Original::new(2), &mut Ranges::default(), 1);
+    let refused = replica.receive(&parcel(Base::Nothing), whole.as_slice(), |_| true);
+    assert!(matches!(refused, Err(ReplicaError::File(_))));
+    assert_eq!(std::fs::read(replica.image()).unwrap(), b"newer");
+}

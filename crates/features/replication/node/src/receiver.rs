@@ -92,7 +92,9 @@ fn admit(volume: &Volume, node: &str) -> io::Result<CancellationToken> {
 
 fn round(volume: &Volume, wire: &mut BlockingLink) -> io::Result<Snapshot> {
     let replica = open(volume).map_err(|error| refuse(volume, error.to_string()))?;
-    wire.send(&Answer::Has(replica.snapshot()))?;
+    let known = replica.read_snapshot();
+    let known = known.map_err(|error| refuse(volume, error.to_string()))?;
+    wire.send(&Answer::Has(known))?;
     wire.timeout = IMAGE_TIMEOUT;
     let mut own = None;
     let snapshot = loop {
