@@ -31,15 +31,16 @@ impl VolumeRecord {
 }
 
 /// Completes what a crash interrupted, and thaws a file system that was left frozen.
-pub(super) fn settle(dir: &Path) {
+pub(super) fn settle(dir: &Path) -> Result<()> {
     let (made, image, data) = (dir.join(MADE), dir.join("image"), dir.join("_data"));
     if made.exists() && !image.exists() {
-        let _ = std::fs::rename(&made, &image);
+        std::fs::rename(&made, &image).map_err(EngineError::io("rename", &made))?;
     }
-    let _ = std::fs::create_dir_all(&data);
+    std::fs::create_dir_all(&data).map_err(EngineError::io("create", &data))?;
     if is_mounted(&data) {
-        let _ = image_disk::thaw(&data);
+        image_disk::thaw(&data).map_err(EngineError::io("thaw", &data))?;
     }
+    Ok(())
 }
 
 /// Removes the image of a volume that was never visible to users.
@@ -91,7 +92,7 @@ impl Volumes {
             return Err(error);
         }
         let record = self.register(request, DRIVER, user)?;
-        settle(&dir);
+        settle(&dir)?;
         Ok(self.view(&record))
     }
 
@@ -259,5 +260,12 @@ mod tests {
         let length = image.metadata().unwrap().len();
         image_disk::unmount(&disk, &host).unwrap();
         assert_eq!((results, length), ([true, false], 8 << 20));
+    }
+
+    #[test]
+    fn a_volume_that_cannot_be_completed_is_an_error() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join("_data"), "").unwrap();
+        assert!(settle(dir.path()).is_err());
     }
 }

@@ -131,7 +131,9 @@ impl Volumes {
             }
             match VolumeRecord::load(&dir) {
                 Ok(record) if record.is_image() => {
-                    image::settle(&dir);
+                    if let Err(error) = image::settle(&dir) {
+                        tracing::error!(volume.dir = %dir.display(), %error, "recovering the image of a volume failed");
+                    }
                     restore::settle(&record, &dir);
                     known.insert(record.name.clone(), Entry::of(record));
                 }

@@ -299,7 +299,7 @@ impl ReplicatedVolume {
     /// The host has no space, or no program for it.
     pub fn make_image(&self, size: Option<u64>) -> Result<()> {
         image::make(&self.name, &self.dir(), size)?;
-        image::settle(&self.dir());
+        image::settle(&self.dir())?;
         skep_files::sync_folder(&self.dir()).map_err(EngineError::io("sync", self.dir()))
     }
 

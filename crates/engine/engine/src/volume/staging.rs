@@ -59,7 +59,7 @@ impl ReplicatedVolume {
             Some(present) => image_disk::make(&image, present.len()),
             None => {
                 image::make(&self.name, &staging.dir, size)?;
-                image::settle(&staging.dir);
+                image::settle(&staging.dir)?;
                 Ok(())
             }
         }
