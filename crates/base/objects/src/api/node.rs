@@ -27,6 +27,34 @@ pub struct Node {
     pub manager_status: Option<ManagerStatus>,
 }
 
+impl Node {
+    pub fn is_ready(&self) -> bool {
+        self.status.state == "ready"
+    }
+
+    pub fn is_down(&self) -> bool {
+        self.status.state == "down"
+    }
+
+    /// Whether it is a raft member. The role in its spec changes earlier.
+    pub fn is_manager(&self) -> bool {
+        self.manager_status.is_some()
+    }
+
+    pub fn is_reachable_manager(&self) -> bool {
+        matches!(&self.manager_status, Some(it) if it.reachability == "reachable")
+    }
+
+    pub fn is_leader(&self) -> bool {
+        self.manager_status.as_ref().is_some_and(|it| it.leader)
+    }
+
+    /// Empty for a worker.
+    pub fn manager_addr(&self) -> &str {
+        self.manager_status.as_ref().map_or("", |it| &it.addr)
+    }
+}
+
 /// What a manager may change of a node; also the body of `POST /nodes/{id}/update`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]

@@ -2,7 +2,8 @@
 use super::container::StringMap;
 use super::network::ConfigReference;
 use super::omit::empty;
-use super::service::{Driver, GenericResource, PortConfig, TaskSpec, Version};
+use super::service::{Driver, GenericResource, PortConfig, Service, TaskSpec, Version};
+use crate::swarmkit::TaskState;
 use serde::{Deserialize, Serialize};
 /// `GET /tasks/{id}`, and a row of `GET /tasks`.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -43,6 +44,24 @@ pub struct Task {
     /// skep's own: the digest that the spec's image name was resolved to.
     #[serde(rename = "ImageDigest", skip_serializing_if = "Option::is_none")]
     pub image_digest: Option<String>,
+}
+
+impl Task {
+    /// The observed state; `None` if this release does not know it.
+    pub fn state(&self) -> Option<TaskState> {
+        TaskState::from_name(&self.status.state)
+    }
+
+    pub fn has_failed(&self) -> bool {
+        matches!(self.state(), Some(TaskState::Failed | TaskState::Rejected))
+    }
+
+    /// False for a task of an earlier iteration of a job.
+    pub fn is_current(&self, service: &Service) -> bool {
+        let current = service.job_status.as_ref().map(|it| it.job_iteration.index);
+        let own = self.job_iteration.as_ref().map(|it| it.index);
+        !service.spec.mode.is_job() || own.unwrap_or(0) == current.unwrap_or(0)
+    }
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -29,6 +29,7 @@ pub(crate) mod stack;
 mod stop_signal;
 mod swarm;
 mod system;
+mod typed;
 mod upgrade;
 mod upgrade_findings;
 mod versioned;

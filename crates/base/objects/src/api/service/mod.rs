@@ -92,6 +92,16 @@ pub struct ServiceMode {
     pub global_job: Option<GlobalJob>,
 }
 
+impl ServiceMode {
+    pub fn is_job(&self) -> bool {
+        self.replicated_job.is_some() || self.global_job.is_some()
+    }
+
+    pub fn replicas(&self) -> Option<u64> {
+        self.replicated.as_ref()?.replicas
+    }
+}
+
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ReplicatedService {

@@ -2,14 +2,15 @@
 
 use std::net::IpAddr;
 
-use serde_json::{Value, json};
+use serde_json::json;
 use skep_objects::DATA_PATH_LABEL;
+use skep_objects::api::{node::Node, swarm::Swarm};
 
 use super::install::{Facts, ensure_daemon, open_ports};
 use super::{
     Server, await_ready, overlay_port, public_ports, run_doctor, swarm_context, unlocked_state,
 };
-use crate::cmd::objects::text;
+use crate::cmd::typed::get;
 use crate::cmd::versioned::Update;
 use crate::context::Context;
 use crate::error::CliError;
@@ -18,46 +19,37 @@ use crate::stored_context::StoredContext;
 
 pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
     let server = Server::new(matches.arg(0))?;
-    let (swarm, nodes) = (
-        context.client.get("/swarm").await?,
-        context.client.get("/nodes").await?,
-    );
-    let nodes = nodes.as_array().map_or(&[][..], Vec::as_slice);
+    let swarm: Swarm = get(&context.client, "/swarm").await?;
+    let nodes: Vec<Node> = get(&context.client, "/nodes").await?;
     let facts = ensure_daemon(&server, matches).await?;
     let state = unlocked_state(&server).await?;
-    if nodes.iter().any(|it| it["ID"] == state["NodeID"]) {
+    if nodes.iter().any(|it| it.id == state.node_id) {
         server.report("it is a node of this swarm already, and its addresses are kept");
-    } else if state["LocalNodeState"] == "inactive" {
-        join(&server, matches, &swarm, nodes).await?;
+    } else if state.local_node_state == "inactive" {
+        join(&server, matches, &swarm, &nodes).await?;
     } else {
         return Err(server.error("it is in another swarm, or was removed from this one: run `skep swarm leave` there first"));
     }
     let mut node = await_ready(&context.client, &server, false).await?;
     // Packets of overlay networks are not authenticated, so only nodes may send them.
-    let overlay_from = |node: &Value| {
+    let overlay_from = |node: &Node| {
         Some(format!(
             "{}@{}",
             overlay_port(&swarm),
             data_path_address(node)?
         ))
     };
-    let others: Vec<&Value> = nodes.iter().filter(|it| it["ID"] != node["ID"]).collect();
-    let mut rules = public_ports(&swarm, text(&node, "/ManagerStatus/Addr"));
+    let others: Vec<&Node> = nodes.iter().filter(|it| it.id != node.id).collect();
+    let mut rules = public_ports(&swarm, node.manager_addr());
     rules.extend(others.iter().filter_map(|it| overlay_from(it)));
-    open_ports(&server, &facts, text(&node, "/Status/Addr"), &rules).await?;
+    open_ports(&server, &facts, &node.status.addr, &rules).await?;
     let stored = StoredContext::find(context, &context.name)?;
     let rule: Vec<String> = overlay_from(&node).into_iter().collect();
     for known in stored.servers().iter().filter(|it| it.has_firewall) {
-        if let Some(peer) = others.iter().find(|it| it["ID"] == known.node) {
+        if let Some(peer) = others.iter().find(|it| it.id == known.node) {
             let other = Server::new(&known.url)?;
             let opened = async {
-                open_ports(
-                    &other,
-                    &Facts::of(&other).await?,
-                    text(peer, "/Status/Addr"),
-                    &rule,
-                )
-                .await
+                open_ports(&other, &Facts::of(&other).await?, &peer.status.addr, &rule).await
             };
             if let Err(error) = opened.await {
                 eprintln!(
@@ -67,13 +59,12 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
         }
     }
     // Only now that its port is open: a manager that cannot be reached may cost the quorum.
-    if matches.flag("manager") && node["ManagerStatus"].is_null() {
-        let (path, mut spec) = (
-            format!("/nodes/{}", text(&node, "/ID")),
-            node["Spec"].clone(),
-        );
+    if matches.flag("manager") && !node.is_manager() {
+        let path = format!("/nodes/{}", node.id);
+        let read = context.client.get(&path).await?;
+        let mut spec = read["Spec"].clone();
         spec["Role"] = "manager".into();
-        Update::of(&path, &node).send(context, &spec).await?;
+        Update::of(&path, &read).send(context, &spec).await?;
         node = await_ready(&context.client, &server, true).await?;
     }
     swarm_context::update(context, &server, &node, facts.has_firewall()).await?;
@@ -83,20 +74,17 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
 async fn join(
     server: &Server,
     matches: &Matches,
-    swarm: &Value,
-    nodes: &[Value],
+    swarm: &Swarm,
+    nodes: &[Node],
 ) -> Result<(), CliError> {
     server.report("joining the swarm");
-    let managers = nodes
-        .iter()
-        .map(|it| &it["ManagerStatus"])
-        .filter(|it| it["Reachability"] == "reachable");
+    let managers = nodes.iter().filter(|it| it.is_reachable_manager());
     let request = json!({
         "ListenAddr": "0.0.0.0:2377",
         "AdvertiseAddr": matches.text("advertise-addr"),
         "DataPathAddr": matches.text("data-path-addr"),
-        "RemoteAddrs": managers.map(|it| &it["Addr"]).collect::<Vec<_>>(),
-        "JoinToken": swarm["JoinTokens"]["Worker"],
+        "RemoteAddrs": managers.map(Node::manager_addr).collect::<Vec<_>>(),
+        "JoinToken": swarm.join_tokens.worker,
     });
     let joined = server.client().post("/swarm/join", &request).await;
     joined
@@ -104,13 +92,11 @@ async fn join(
         .map_err(|error| server.error(error.reason()))
 }
 
-fn data_path_address(node: &Value) -> Option<IpAddr> {
-    let places = [
-        &node["Description"]["Engine"]["Labels"][DATA_PATH_LABEL],
-        &node["Status"]["Addr"],
-    ];
-    places
+fn data_path_address(node: &Node) -> Option<IpAddr> {
+    let label = node.description.engine.labels.get(DATA_PATH_LABEL);
+    label
         .into_iter()
-        .filter_map(|it| it.as_str()?.parse().ok())
+        .chain([&node.status.addr])
+        .filter_map(|it| it.parse().ok())
         .find(|it: &IpAddr| !it.is_unspecified())
 }

@@ -9,12 +9,15 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 use skep_client::Client;
+use skep_objects::api::swarm::{Info as SwarmInfo, Swarm};
+use skep_objects::api::{node::Node, system::Info};
 
 pub(super) use self::server::Server;
 pub(super) use self::swarm_context::refresh_context;
 use super::doctor;
 use super::objects::text;
 use super::swarm::unlock::print_unlock_key;
+use super::typed::get;
 use crate::context::Context;
 use crate::error::CliError;
 use crate::grammar::{Arity, Command, Matches, command};
@@ -47,11 +50,11 @@ pub(super) async fn init(
     let client = server.client();
     let state = unlocked_state(&server).await?;
     // A swarm without a quorum cannot list its nodes.
-    if !stored.servers().iter().any(|it| state["NodeID"] == it.node) {
-        let nodes = client.get("/nodes").await.unwrap_or_default();
+    if !stored.servers().iter().any(|it| state.node_id == it.node) {
+        let nodes: Vec<Node> = get(&client, "/nodes").await.unwrap_or_default();
         swarm_context::check_same_swarm(&stored, &server, &nodes)?;
     }
-    if state["ControlAvailable"] == true && request["ForceNewCluster"] != true {
+    if state.control_available && request["ForceNewCluster"] != true {
         server.report("it is a manager already, and its swarm's settings are kept");
     } else {
         if let Some(address) = facts
@@ -75,20 +78,18 @@ pub(super) async fn init(
         }
     }
     let node = await_ready(&client, &server, true).await?;
-    let rules = public_ports(
-        &client.get("/swarm").await?,
-        text(&node, "/ManagerStatus/Addr"),
-    );
-    install::open_ports(&server, &facts, text(&node, "/Status/Addr"), &rules).await?;
+    let swarm: Swarm = get(&client, "/swarm").await?;
+    let rules = public_ports(&swarm, node.manager_addr());
+    install::open_ports(&server, &facts, &node.status.addr, &rules).await?;
     swarm_context::record(&remote, &mut stored, &server, &node, facts.has_firewall()).await?;
     swarm_context::activate(context, &stored)?;
     Ok(remote)
 }
 
 /// The `Swarm` of its `/info`. A locked manager cannot tell which node it is.
-async fn unlocked_state(server: &Server) -> Result<Value, CliError> {
-    let state = server.client().get("/info").await?["Swarm"].take();
-    match state["LocalNodeState"] == "locked" {
+async fn unlocked_state(server: &Server) -> Result<SwarmInfo, CliError> {
+    let state = get::<Info>(&server.client(), "/info").await?.swarm;
+    match state.local_node_state == "locked" {
         true => Err(server.error("it is a locked manager: run `skep swarm unlock` first")),
         false => Ok(state),
     }
@@ -110,15 +111,15 @@ fn may_be_reconnecting(findings: &Value) -> bool {
     all.any(|it| it["Level"] != "ok" && matches!(text(it, "/Check"), "path" | "nodes"))
 }
 
-fn overlay_port(swarm: &Value) -> u64 {
-    swarm["DataPathPort"]
-        .as_u64()
-        .filter(|it| *it != 0)
-        .unwrap_or(4789)
+fn overlay_port(swarm: &Swarm) -> u32 {
+    match swarm.data_path_port {
+        0 => 4789,
+        port => port,
+    }
 }
 
 /// Those of the reverse proxy, and those on which peers have to authenticate. A worker may be promoted later.
-fn public_ports(swarm: &Value, manager_address: &str) -> Vec<String> {
+fn public_ports(swarm: &Swarm, manager_address: &str) -> Vec<String> {
     let managers = manager_address
         .rsplit_once(':')
         .map_or("2377", |(_, port)| port);
@@ -133,25 +134,15 @@ async fn await_ready(
     managers: &Client,
     server: &Server,
     as_manager: bool,
-) -> Result<Value, CliError> {
-    let path = format!(
-        "/nodes/{}",
-        text(&server.client().get("/info").await?, "/Swarm/NodeID")
-    );
+) -> Result<Node, CliError> {
+    let info: Info = get(&server.client(), "/info").await?;
+    let path = format!("/nodes/{}", info.swarm.node_id);
     let deadline = Instant::now() + READY_TIMEOUT;
     while Instant::now() < deadline {
-        let node = managers.get(&path).await.unwrap_or_default();
-        if node["Status"]["State"] == "ready"
-            && (!as_manager || node["ManagerStatus"]["Reachability"] == "reachable")
-        {
-            let (name, role) = (
-                text(&node, "/Description/Hostname"),
-                text(&node, "/Spec/Role"),
-            );
-            server.report(&format!(
-                "it is the {role} {name}, at {}",
-                text(&node, "/Status/Addr")
-            ));
+        let node: Node = get(managers, &path).await.unwrap_or_default();
+        if node.is_ready() && (!as_manager || node.is_reachable_manager()) {
+            let (name, role) = (&node.description.hostname, &node.spec.role);
+            server.report(&format!("it is the {role} {name}, at {}", node.status.addr));
             return Ok(node);
         }
         tokio::time::sleep(POLL_PAUSE).await;

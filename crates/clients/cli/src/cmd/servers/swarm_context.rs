@@ -1,11 +1,11 @@
 //! Writes the context that lists a swarm's servers.
 
-use serde_json::Value;
 use skep_client::{Client, Endpoint, Servers};
+use skep_objects::api::node::Node;
 
 use super::server::Server;
 use crate::caller::env;
-use crate::cmd::objects::text;
+use crate::cmd::typed::get;
 use crate::context::Context;
 use crate::error::CliError;
 use crate::stored_context::{KnownServer, StoredContext, check_name};
@@ -39,11 +39,11 @@ pub(super) fn for_first_server(
 pub(super) fn check_same_swarm(
     stored: &StoredContext,
     server: &Server,
-    nodes: &Value,
+    nodes: &[Node],
 ) -> Result<(), CliError> {
     let known = stored.servers();
-    let mut nodes = nodes.as_array().into_iter().flatten();
-    if known.len() <= 1 || nodes.any(|node| known.iter().any(|it| node["ID"] == it.node)) {
+    let mut nodes = nodes.iter();
+    if known.len() <= 1 || nodes.any(|node| known.iter().any(|it| node.id == it.node)) {
         return Ok(());
     }
     Err(server.error(&format!(
@@ -54,12 +54,12 @@ pub(super) async fn record(
     managers: &Context,
     stored: &mut StoredContext,
     server: &Server,
-    node: &Value,
+    node: &Node,
     has_firewall: bool,
 ) -> Result<(), CliError> {
     let new = KnownServer {
         url: server.url.clone(),
-        node: text(node, "/ID").to_owned(),
+        node: node.id.clone(),
         is_manager: false,
         has_firewall,
     };
@@ -103,14 +103,10 @@ async fn store(
     stored: &mut StoredContext,
     mut all: Vec<KnownServer>,
 ) -> Result<(), CliError> {
-    let nodes = managers.client.get("/nodes").await?;
+    let nodes: Vec<Node> = get(&managers.client, "/nodes").await?;
     all.retain_mut(|known| {
-        let node = nodes
-            .as_array()
-            .into_iter()
-            .flatten()
-            .find(|it| it["ID"] == known.node);
-        known.is_manager = node.is_some_and(|it| it["Spec"]["Role"] == "manager");
+        let node = nodes.iter().find(|it| it.id == known.node);
+        known.is_manager = node.is_some_and(|it| it.spec.role == "manager");
         node.is_some()
     });
     if !all.iter().any(|it| it.is_manager) {
@@ -126,7 +122,7 @@ async fn store(
 pub(super) async fn update(
     context: &Context,
     server: &Server,
-    node: &Value,
+    node: &Node,
     has_firewall: bool,
 ) -> Result<(), CliError> {
     let mut stored = StoredContext::find(context, &context.name)?;

@@ -1,12 +1,11 @@
 //! Waits until the data of services has left a drained node, which its user may be about to turn off.
 
-use serde_json::Value;
 use skep_client::escape;
+use skep_objects::api::{node::Node, service::Service};
 use skep_objects::local_data::SlotData;
 use tokio::time::{Instant, sleep};
 
 use super::move_data::{POLL_INTERVAL, PROGRESS_TIMEOUT, data_of, request};
-use crate::cmd::objects::text;
 use crate::context::Context;
 use crate::error::CliError;
 
@@ -15,14 +14,14 @@ pub(in crate::cmd) async fn await_drained_data(
     context: &Context,
     host: &str,
 ) -> Result<(), CliError> {
-    let mut services = match request(context, "/services", None).await? {
-        Value::Array(all) => all,
-        _ => Vec::new(),
-    };
-    services.retain(|it| !it["Spec"]["TaskTemplate"]["ContainerSpec"]["Mounts"].is_null());
+    let mut services: Vec<Service> = request(context, "/services", None).await?;
+    services.retain(|service| {
+        let container = service.spec.task_template.container_spec.as_ref();
+        container.is_some_and(|it| !it.mounts.is_empty())
+    });
     let (mut printed, mut since) = (Vec::new(), Instant::now());
     while !services.is_empty() {
-        let node = request(context, &format!("/nodes/{}", escape(host)), None).await?;
+        let node: Node = request(context, &format!("/nodes/{}", escape(host)), None).await?;
         let remaining = data_on(context, &node, &mut services).await?;
         let lines: Vec<_> = remaining
             .iter()
@@ -34,7 +33,7 @@ pub(in crate::cmd) async fn await_drained_data(
                 .map(|it| &it.1)
                 .filter(|it| !it.move_status.is_empty())
         };
-        let is_up = node["Status"]["State"] != "down";
+        let is_up = !node.is_down();
         if moves().next().is_none() {
             lines.iter().for_each(|it| eprintln!("WARNING: {it}"));
             break;
@@ -58,19 +57,19 @@ pub(in crate::cmd) async fn await_drained_data(
 /// The data on the node, with the name of its service. Removes the services that have none there.
 async fn data_on(
     context: &Context,
-    node: &Value,
-    services: &mut Vec<Value>,
+    node: &Node,
+    services: &mut Vec<Service>,
 ) -> Result<Vec<(String, SlotData)>, CliError> {
     let mut found = Vec::new();
     for service in std::mem::take(services) {
-        let mut data = match data_of(context, text(&service, "/ID")).await {
+        let mut data = match data_of(context, &service.id).await {
             // dockerd and earlier releases move nothing.
             Err(error) if matches!(error.status, Some(404 | 501)) => continue,
             data => data?,
         };
-        data.retain(|it| node["ID"] == it.node_id);
+        data.retain(|it| node.id == it.node_id);
         if !data.is_empty() {
-            let name = text(&service, "/Spec/Name");
+            let name = &service.spec.name;
             found.extend(data.into_iter().map(|it| (name.to_owned(), it)));
             services.push(service);
         }

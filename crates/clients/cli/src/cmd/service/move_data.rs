@@ -3,13 +3,16 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use skep_client::{escape, filters, url};
+use skep_objects::api::{node::Node, service::Service, task::Task};
 use skep_objects::jobs::UpdateKind;
 use skep_objects::local_data::{MoveRequest, SlotData};
+use skep_objects::swarmkit::TaskState;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::cmd::objects::text;
+use crate::cmd::typed::{decode, get};
 use crate::context::Context;
 use crate::error::{CliError, ErrorCause, cause_of};
 use crate::grammar::Matches;
@@ -27,7 +30,7 @@ struct Move {
     node_id: String,
     slot: Option<u64>,
     /// Tasks that had failed before the move.
-    failed_before: Vec<Value>,
+    failed_before: Vec<String>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -39,17 +42,17 @@ enum Progress {
 }
 
 impl Move {
-    async fn tasks(&self, context: &Context) -> Result<Vec<Value>, CliError> {
+    async fn tasks(&self, context: &Context) -> Result<Vec<Task>, CliError> {
         let filter = filters(&[format!("service={}", self.service_id)])?;
-        let tasks = request(context, &url("/tasks", &[("filters", &filter)]), None).await?;
-        Ok(tasks.as_array().cloned().unwrap_or_default())
+        request(context, &url("/tasks", &[("filters", &filter)]), None).await
     }
 
     async fn follow(&self, context: &Context) -> Result<(), CliError> {
         let (mut last, mut since) = (None, Instant::now());
         loop {
             let data = data_of(context, &self.service_id).await?;
-            let service = request(context, &format!("/services/{}", self.service_id), None).await?;
+            let service: Service =
+                request(context, &format!("/services/{}", self.service_id), None).await?;
             let progress = self.progress(data, &service, &self.tasks(context).await?);
             let is_new = last.as_ref() != Some(&progress);
             if is_new {
@@ -73,7 +76,7 @@ impl Move {
         }
     }
 
-    fn progress(&self, mut data: Vec<SlotData>, service: &Value, tasks: &[Value]) -> Progress {
+    fn progress(&self, mut data: Vec<SlotData>, service: &Service, tasks: &[Task]) -> Progress {
         data.retain(|it| self.slot.is_none_or(|slot| slot == it.slot));
         if let Some(failed) = data.iter().find(|it| it.move_failed) {
             return Progress::Failed(failed.move_status.clone());
@@ -93,38 +96,33 @@ impl Move {
         self.task_progress(&data, service, tasks)
     }
 
-    fn task_progress(&self, data: &[SlotData], service: &Value, tasks: &[Value]) -> Progress {
-        let replicas = service["Spec"]["Mode"]["Replicated"]["Replicas"]
-            .as_u64()
-            .unwrap_or(0);
-        if replicas == 0
-            || UpdateKind::parse(text(service, "/UpdateStatus/Message")) == UpdateKind::ScheduledJob
-        {
+    fn task_progress(&self, data: &[SlotData], service: &Service, tasks: &[Task]) -> Progress {
+        let replicas = service.spec.mode.replicas().unwrap_or(0);
+        let message = service.update_status.as_ref().map_or("", |it| &it.message);
+        if replicas == 0 || UpdateKind::parse(message) == UpdateKind::ScheduledJob {
             return Progress::NeedsNoTask;
         }
-        let is_moved = |task: &&Value| data.iter().any(|it| task["Slot"] == it.slot);
-        let is_there = |task: &Value| task["NodeID"] == self.node_id;
-        let mut failed = tasks.iter().filter(is_moved).filter(|it| has_failed(it));
-        if let Some(task) =
-            failed.find(|it| is_there(it) && !self.failed_before.contains(&it["ID"]))
-        {
-            let error = text(task, "/Status/Err");
+        let is_moved = |task: &&Task| data.iter().any(|it| task.slot == it.slot);
+        let is_there = |task: &Task| task.node_id == self.node_id;
+        let mut failed = tasks.iter().filter(is_moved).filter(|it| it.has_failed());
+        if let Some(task) = failed.find(|it| is_there(it) && !self.failed_before.contains(&it.id)) {
+            let error = &task.status.err;
             return Progress::Failed(format!("the data was moved, but the task failed: {error}"));
         }
         let live = || {
             tasks
                 .iter()
-                .filter(|it| matches!(text(it, "/DesiredState"), "ready" | "running"))
+                .filter(|it| matches!(it.desired_state.as_str(), "ready" | "running"))
         };
-        let runs_there = |task: &Value| is_there(task) && task["Status"]["State"] == "running";
+        let runs_there = |task: &Task| is_there(task) && task.state() == Some(TaskState::Running);
         if let Some(task) = live().filter(is_moved).find(|it| !runs_there(it)) {
-            let (state, error) = (text(task, "/Status/State"), text(task, "/Status/Err"));
+            let (state, error) = (&task.status.state, &task.status.err);
             let status = format!("waiting for the task: {state} {error}");
             return Progress::Waiting(status.trim_end().to_owned());
         }
         // A slot keeps its data when the service is scaled down.
-        let slots: BTreeSet<_> = live().map(|it| it["Slot"].as_u64()).collect();
-        let all_run = data.iter().all(|it| slots.contains(&Some(it.slot)));
+        let slots: BTreeSet<_> = live().map(|it| it.slot).collect();
+        let all_run = data.iter().all(|it| slots.contains(&it.slot));
         if !all_run && (slots.len() as u64) < replicas {
             Progress::Waiting("waiting for the task".to_owned())
         } else if live().any(|it| is_moved(&it)) {
@@ -142,29 +140,23 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
         .and_then(|(name, slot)| Some((name, Some(slot.parse().ok()?))));
     let (name, slot) = with_slot.unwrap_or((shown, None));
     // These fail at once if the daemon is not a manager.
-    let service = context
-        .client
-        .get(&format!("/services/{}", escape(name)))
-        .await?;
-    let node = context
-        .client
-        .get(&format!("/nodes/{}", escape(host)))
-        .await?;
+    let service: Service = get(&context.client, &format!("/services/{}", escape(name))).await?;
+    let node: Node = get(&context.client, &format!("/nodes/{}", escape(host))).await?;
     let mut wanted = Move {
-        service_id: text(&service, "/ID").to_owned(),
-        node_id: text(&node, "/ID").to_owned(),
+        service_id: service.id,
+        node_id: node.id,
         slot,
         failed_before: Vec::new(),
     };
-    let failed = wanted.tasks(context).await?.into_iter().filter(has_failed);
-    wanted.failed_before = failed.map(|mut it| it["ID"].take()).collect();
+    let tasks = wanted.tasks(context).await?.into_iter();
+    wanted.failed_before = tasks.filter(Task::has_failed).map(|it| it.id).collect();
     let body = MoveRequest {
         node: wanted.node_id.clone(),
         slot,
         no_copy: matches.flag("no-copy"),
     };
     let path = format!("/services/{}/move", wanted.service_id);
-    request(context, &path, Some(&json!(body)))
+    request::<Value>(context, &path, Some(&json!(body)))
         .await
         .map_err(|error| match cause_of(&error) {
             ErrorCause::NoRoute => CliError::new("this manager cannot move data: upgrade it first"),
@@ -193,22 +185,16 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
     Ok(())
 }
 
-fn has_failed(task: &Value) -> bool {
-    matches!(text(task, "/Status/State"), "failed" | "rejected")
-}
-
 pub(super) async fn data_of(context: &Context, id: &str) -> Result<Vec<SlotData>, CliError> {
-    let data = request(context, &format!("/services/{id}/data"), None).await?;
-    serde_json::from_value(data)
-        .map_err(|error| CliError::new(format!("read the data of service {id}: {error}")))
+    request(context, &format!("/services/{id}/data"), None).await
 }
 
 /// A GET, or a POST of `body`, that is repeated during an election or a restart of the daemon.
-pub(super) async fn request(
+pub(super) async fn request<T: DeserializeOwned>(
     context: &Context,
     path: &str,
     body: Option<&Value>,
-) -> Result<Value, CliError> {
+) -> Result<T, CliError> {
     let mut last = CliError::new("the manager did not respond");
     let attempts = async {
         loop {
@@ -224,7 +210,7 @@ pub(super) async fn request(
         }
     };
     let answer = timeout(MANAGER_TIMEOUT, attempts).await;
-    answer.unwrap_or(Err(last))
+    decode(answer.unwrap_or(Err(last))?)
 }
 
 #[cfg(test)]
@@ -257,7 +243,8 @@ mod tests {
             json!({"ID": id, "Slot": slot, "NodeID": node, "DesiredState": desired, "Status": {"State": state}})
         });
         let service = json!({"Spec": {"Mode": {"Replicated": {"Replicas": replicas}}}});
-        wanted.progress(vec![data], &service, &Vec::from_iter(tasks))
+        let tasks: Vec<Task> = decode(tasks.collect()).unwrap();
+        wanted.progress(vec![data], &decode(service).unwrap(), &tasks)
     }
 
     #[test]

@@ -3,12 +3,12 @@
 use std::io::Write as _;
 use std::time::{Duration, Instant};
 
-use serde_json::Value;
+use skep_objects::api::node::Node as ApiNode;
 use skep_upgrade_protocol::{Phase, Status};
 
 use super::node::Node;
 use super::requests::{POLL_PAUSE, eventually, timed};
-use crate::cmd::objects::text;
+use crate::cmd::typed::get;
 use crate::context::Context;
 use crate::error::CliError;
 
@@ -29,34 +29,30 @@ pub(super) fn report(line: &str) {
     let _ = writeln!(std::io::stdout(), "{line}");
 }
 
-fn is_up(node: &Value) -> bool {
-    node["Status"]["State"] == "ready"
-        && (node["ManagerStatus"].is_null() || node["ManagerStatus"]["Reachability"] == "reachable")
+fn is_up(node: &ApiNode) -> bool {
+    node.is_ready() && (!node.is_manager() || node.is_reachable_manager())
 }
 
 /// The leader's id. An error unless all managers are up, because a restart could then cost the quorum.
 pub(super) async fn leader_of_all_managers(context: &Context) -> Result<String, CliError> {
     eventually(|| async {
-        let nodes = context.client.get("/nodes").await?;
-        let managers = || {
-            nodes
-                .as_array()
-                .into_iter()
-                .flatten()
-                .filter(|it| it["ManagerStatus"].is_object())
-        };
-        if let Some(lost) = managers().find(|it| !is_up(it)) {
-            return Err(CliError::new(format!(
-                "the manager {} is not reachable: start or demote it first",
-                text(lost, "/Description/Hostname")
-            )));
-        }
-        let leader = managers().find(|it| it["ManagerStatus"]["Leader"] == true);
-        leader
-            .map(|it| text(it, "/ID").to_owned())
-            .ok_or_else(|| CliError::new("the swarm has no leader"))
+        let nodes: Vec<ApiNode> = get(&context.client, "/nodes").await?;
+        leader_if_all_up(&nodes)
     })
     .await
+}
+
+fn leader_if_all_up(nodes: &[ApiNode]) -> Result<String, CliError> {
+    if let Some(lost) = nodes.iter().find(|it| it.is_manager() && !is_up(it)) {
+        return Err(CliError::new(format!(
+            "the manager {} is not reachable: start or demote it first",
+            lost.description.hostname
+        )));
+    }
+    let leader = nodes.iter().find(|it| it.is_leader());
+    leader
+        .map(|it| it.id.clone())
+        .ok_or_else(|| CliError::new("the swarm has no leader"))
 }
 
 pub(super) async fn restart(
@@ -144,10 +140,33 @@ async fn check(context: &Context, node: &Node, status: &Status) -> Result<(), Cl
     if node.is_manager {
         timed(node.engine.get("/swarm")).await?;
     }
-    match is_up(&timed(context.client.get(&format!("/nodes/{}", node.id))).await?) {
+    let found: ApiNode = timed(get(&context.client, &format!("/nodes/{}", node.id))).await?;
+    match is_up(&found) {
         true => Ok(()),
         false => Err(CliError::new(
             "it is not ready, or not reachable as a manager",
         )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_restart_needs_all_managers_but_no_worker() {
+        let leader_with = |state: &str, reachability: &str| {
+            let nodes = serde_json::json!([
+                {"ID": "a", "Status": {"State": "ready"}, "ManagerStatus": {"Leader": true, "Reachability": "reachable"}},
+                {"ID": "b", "Status": {"State": state}, "ManagerStatus": {"Reachability": reachability}},
+                {"ID": "c", "Status": {"State": "down"}},
+            ]);
+            let nodes: Vec<ApiNode> = crate::cmd::typed::decode(nodes).unwrap();
+            leader_if_all_up(&nodes)
+        };
+        assert_eq!(leader_with("ready", "reachable").unwrap(), "a");
+        assert!(leader_with("ready", "unreachable").is_err());
+        assert!(leader_with("down", "reachable").is_err());
+        assert!(leader_if_all_up(&[]).is_err());
     }
 }

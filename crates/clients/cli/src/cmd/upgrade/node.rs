@@ -6,12 +6,14 @@ use std::time::Duration;
 use http::Method;
 use skep_client::{Client, streamed};
 use skep_objects::UPGRADE_FAILURE_LABEL;
+use skep_objects::api::system::Info;
 use skep_upgrade_protocol::{DIRECTORY, Outcome, Phase, SCRIPT, Status, digest_of};
 use tokio::sync::OnceCell;
 use tokio_util::io::ReaderStream;
 
 use super::requests::{eventually, timed, within};
 use crate::cmd::servers::Server;
+use crate::cmd::typed::{decode, get};
 use crate::cmd::versioned::Update;
 use crate::context::Context;
 use crate::error::{CliError, io_text};
@@ -87,18 +89,11 @@ impl File {
 
     /// Returns the manager's id. `None` if it refuses upgrades.
     async fn upload_to_manager(&self, manager: &Client) -> Option<String> {
-        manager
-            .get("/system/upgrade")
-            .await
-            .ok()
-            .filter(|it| it["Refusal"] == "")?;
+        let status = status_of(manager).await.ok();
+        status.filter(|it| it.refusal.is_empty())?;
         println!("Sending {} to the manager", self.path.display());
         self.upload(manager).await.ok()?;
-        Some(
-            manager.get("/info").await.ok()?["Swarm"]["NodeID"]
-                .as_str()?
-                .to_owned(),
-        )
+        Some(get::<Info>(manager, "/info").await.ok()?.swarm.node_id)
     }
 }
 
@@ -146,8 +141,7 @@ impl Node {
     }
 
     pub async fn status(&self) -> Result<Status, CliError> {
-        let answer = timed(self.engine.get("/system/upgrade")).await?;
-        serde_json::from_value(answer).map_err(|error| CliError::new(error.to_string()))
+        timed(status_of(&self.engine)).await
     }
 
     /// Also for a release that has only the script's state file.
@@ -230,7 +224,7 @@ impl Node {
             .engine
             .post_empty(&format!("/system/upgrade/stage?digest={digest}"))
             .await?;
-        Ok(answer.as_str().unwrap_or_default().to_owned())
+        decode(answer)
     }
 
     pub async fn install(&self, digest: &str, timeout: Duration) -> Result<(), CliError> {
@@ -309,4 +303,9 @@ impl Node {
             let _ = self.discard().await;
         }
     }
+}
+
+async fn status_of(daemon: &Client) -> Result<Status, CliError> {
+    let answer = daemon.get("/system/upgrade").await?;
+    serde_json::from_value(answer).map_err(|error| CliError::new(error.to_string()))
 }
