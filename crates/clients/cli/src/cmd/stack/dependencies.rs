@@ -2,11 +2,13 @@
 
 use std::time::{Duration, Instant};
 
-use serde_json::{Value, json};
+use serde_json::json;
 use skep_client::url;
+use skep_objects::api::{service::Service, task::Task};
 use skep_objects::jobs::UpdateKind;
+use skep_objects::swarmkit::TaskState;
 
-use crate::cmd::objects::text;
+use crate::cmd::typed::get;
 use crate::compose::Condition;
 use crate::context::Context;
 use crate::error::CliError;
@@ -82,60 +84,42 @@ impl ServiceState {
     async fn fetch(context: &Context, name: &str) -> Result<Self, CliError> {
         let filter = json!({"name": {name: true}}).to_string();
         let path = url("/services", &[("filters", &filter), ("status", "true")]);
-        let found = context.client.get(&path).await?;
+        let found: Vec<Service> = get(&context.client, &path).await?;
         let service = found
-            .as_array()
-            .into_iter()
-            .flatten()
-            .find(|service| text(service, "/Spec/Name") == name)
+            .iter()
+            .find(|service| service.spec.name == name)
             .ok_or_else(|| CliError::new(format!("service {name} no longer exists")))?;
         // Its old tasks still run, but the services that depend on it may need the migration.
-        let message = text(service, "/UpdateStatus/Message");
+        let message = service.update_status.as_ref().map_or("", |it| &it.message);
         if UpdateKind::parse(message) == UpdateKind::HookFailed {
             return Err(CliError::new(format!("service {name}: {message}")));
         }
-        let filter =
-            json!({"service": {text(service, "/ID"): true}, "_up-to-date": {"true": true}});
+        let filter = json!({"service": {service.id.as_str(): true}, "_up-to-date": {"true": true}});
         let path = url("/tasks", &[("filters", &filter.to_string())]);
-        let tasks = context.client.get(&path).await?;
-        Ok(Self::of(
-            service,
-            tasks.as_array().map_or(&[], Vec::as_slice),
-        ))
+        let tasks: Vec<Task> = get(&context.client, &path).await?;
+        Ok(Self::of(service, &tasks))
     }
 
-    fn of(service: &Value, tasks: &[Value]) -> Self {
-        let mode = &service["Spec"]["Mode"];
-        let count = |value: &Value| value.as_u64();
-        let is_job = mode.get("ReplicatedJob").is_some() || mode.get("GlobalJob").is_some();
-        let current = tasks
-            .iter()
-            .filter(|task| !is_job || task["JobIteration"] == service["JobStatus"]["JobIteration"]);
-        let current: Vec<&Value> = current.collect();
-        let in_state = |state: &str| {
-            let count = current
-                .iter()
-                .filter(|task| text(task, "/Status/State") == state)
-                .count();
-            u64::try_from(count).unwrap_or(u64::MAX)
-        };
-        let wanted = count(&mode["Replicated"]["Replicas"])
-            .or_else(|| count(&mode["ReplicatedJob"]["TotalCompletions"]))
-            .or_else(|| count(&service["ServiceStatus"]["DesiredTasks"]))
+    fn of(service: &Service, tasks: &[Task]) -> Self {
+        let mode = &service.spec.mode;
+        let current = || tasks.iter().filter(|task| task.is_current(service));
+        let in_state =
+            |state: TaskState| current().filter(|it| it.state() == Some(state)).count() as u64;
+        let wanted = mode
+            .replicas()
+            .or_else(|| mode.replicated_job.as_ref()?.total_completions)
+            .or_else(|| Some(service.service_status.as_ref()?.desired_tasks))
             .unwrap_or(1);
-        let gives_up = service["Spec"]["TaskTemplate"]["RestartPolicy"]["Condition"] == "none";
-        let newest_error = current
-            .iter()
-            .max_by_key(|task| text(task, "/Status/Timestamp"))
-            .map(|task| text(task, "/Status/Err"))
-            .unwrap_or_default();
+        let policy = service.spec.task_template.restart_policy.as_ref();
+        let gives_up = policy.is_some_and(|it| it.condition == "none");
+        let newest = current().max_by_key(|task| task.status.timestamp.as_str());
         Self {
             wanted,
-            running: in_state("running"),
-            completed: in_state("complete"),
-            is_job,
-            has_failed: gives_up && in_state("failed") + in_state("rejected") > 0,
-            error: newest_error.to_owned(),
+            running: in_state(TaskState::Running),
+            completed: in_state(TaskState::Complete),
+            is_job: mode.is_job(),
+            has_failed: gives_up && current().any(Task::has_failed),
+            error: newest.map(|it| it.status.err.clone()).unwrap_or_default(),
         }
     }
 
@@ -159,15 +143,18 @@ impl ServiceState {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use serde_json::Value;
 
-    fn tasks(states: &[&str]) -> Vec<Value> {
+    use super::*;
+    use crate::cmd::typed::decode;
+
+    fn tasks(states: &[&str]) -> Vec<Task> {
         let task = |state: &&str| json!({"Status": {"State": state, "Timestamp": "1", "Err": ""}});
-        states.iter().map(task).collect()
+        decode(states.iter().map(task).collect()).unwrap()
     }
 
     fn check(mode: Value, states: &[&str], condition: Condition, expected: bool) {
-        let service = json!({"Spec": {"Mode": mode}});
+        let service: Service = decode(json!({"Spec": {"Mode": mode}})).unwrap();
         let state = ServiceState::of(&service, &tasks(states));
         assert_eq!(
             state.fulfills(condition),

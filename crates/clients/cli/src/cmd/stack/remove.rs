@@ -2,9 +2,12 @@
 
 use serde_json::Value;
 use skep_client::url;
+use skep_objects::api::task::Task;
+use skep_objects::swarmkit::TaskState;
 
 use super::{checked_name, of_stack};
 use crate::cmd::objects::{each, text};
+use crate::cmd::typed::decode;
 use crate::context::Context;
 use crate::error::{CliError, join};
 use crate::grammar::Matches;
@@ -95,14 +98,9 @@ pub(super) async fn list(
 /// Waits until no task of the stack is left to end. The API has no stream of this.
 async fn await_tasks(context: &Context, stack: &str) -> Result<(), CliError> {
     loop {
-        let tasks = list(context, "/tasks", &of_stack(stack)).await?;
-        let ended = [
-            "complete", "shutdown", "failed", "rejected", "remove", "orphaned",
-        ];
-        if tasks
-            .iter()
-            .all(|task| ended.contains(&text(task, "/Status/State")))
-        {
+        let tasks: Vec<Task> = decode(list(context, "/tasks", &of_stack(stack)).await?.into())?;
+        let has_ended = |task: &Task| task.state().is_some_and(TaskState::is_terminal);
+        if tasks.iter().all(has_ended) {
             return Ok(());
         }
         tokio::time::sleep(std::time::Duration::from_millis(200)).await;

@@ -2,26 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::Value;
 use skep_objects::TaskRow;
-use skep_objects::api::{decode, encode::parse_time, task::Task};
+use skep_objects::api::{encode::parse_time, service::Service, task::Task};
 
 /// `None` while a task is on its way. Otherwise the error of a task that has failed, if one has. A restart creates the
 /// next task at once, so a slot whose newest task has ended stays that way.
-pub(super) fn outcome(service: &Value, tasks: &[Value]) -> Option<Result<(), String>> {
-    let mode = &service["Spec"]["Mode"];
-    let is_job = mode
-        .get("ReplicatedJob")
-        .or(mode.get("GlobalJob"))
-        .is_some();
-    let iteration = &service["JobStatus"]["JobIteration"]["Index"];
-    let current = tasks
-        .iter()
-        .filter(|task| !is_job || task["JobIteration"]["Index"] == *iteration);
-    let is_global = mode.get("Global").or(mode.get("GlobalJob")).is_some();
+pub(super) fn outcome(service: &Service, tasks: &[Task]) -> Option<Result<(), String>> {
+    let mode = &service.spec.mode;
+    let is_job = mode.is_job();
+    let current = tasks.iter().filter(|task| task.is_current(service));
+    let is_global = mode.global.is_some() || mode.global_job.is_some();
     let mut newest: BTreeMap<(u64, String), TaskRow> = BTreeMap::new();
     for task in current {
-        let task = TaskRow::of_api(&decode::from_value::<Task>(task.clone()).ok()?);
+        let task = TaskRow::of_api(task);
         let node = if is_global { &task.node } else { "" };
         let key = (task.slot, node.to_owned());
         if task.desired != "remove" && newest.get(&key).is_none_or(|it| it.created < task.created) {
@@ -31,7 +24,7 @@ pub(super) fn outcome(service: &Value, tasks: &[Value]) -> Option<Result<(), Str
     let has_failed = |task: &TaskRow| matches!(task.state.as_str(), "failed" | "rejected");
     let has_ended = |task: &TaskRow| has_failed(task) || task.state == "complete";
     let is_at_rest = |task: &TaskRow| has_ended(task) || !is_job && task.state == "running";
-    let wanted = mode["Replicated"]["Replicas"].as_u64().unwrap_or(0);
+    let wanted = mode.replicas().unwrap_or(0);
     if !newest.values().all(is_at_rest) || (newest.len() as u64) < wanted {
         return None;
     }
@@ -43,30 +36,25 @@ pub(super) fn outcome(service: &Value, tasks: &[Value]) -> Option<Result<(), Str
 
 /// The error of a service whose spec had failed before it was sent again, and keeps failing. Such a request replaces no
 /// task, so there is no update that could pause.
-pub(super) fn repeated_failure(service: &Value, tasks: &[Value]) -> Option<String> {
-    if !service["UpdateStatus"].is_null() || service["PreviousSpec"].is_null() {
+pub(super) fn repeated_failure(service: &Service, tasks: &[Task]) -> Option<String> {
+    if service.update_status.is_some() || service.previous_spec.is_none() {
         return None;
     }
-    let created = |object: &Value, field: &str| parse_time(object[field].as_str()?);
-    let updated = created(service, "UpdatedAt")?;
-    let failed = tasks.iter().filter(|task| {
-        matches!(
-            task["Status"]["State"].as_str(),
-            Some("failed" | "rejected")
-        )
-    });
-    let (before, since): (Vec<_>, Vec<_>) =
-        failed.partition(|task| created(task, "CreatedAt") < Some(updated));
+    let updated = parse_time(&service.updated_at)?;
+    let failed = tasks.iter().filter(|task| task.has_failed());
+    let (before, since): (Vec<&Task>, Vec<&Task>) =
+        failed.partition(|task| parse_time(&task.created_at) < Some(updated));
     // One more failure may have been on its way.
     let last = since.get(1).filter(|_| !before.is_empty())?;
-    last["Status"]["Err"].as_str().map(str::to_owned)
+    (!last.status.err.is_empty()).then(|| last.status.err.clone())
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
+    use crate::cmd::typed::decode;
 
     /// The tasks are in the order of their creation, each with its slot and state.
     fn outcome_of(mode: &Value, tasks: &[(u64, &str)]) -> Option<Result<(), String>> {
@@ -76,8 +64,8 @@ mod tests {
                 "Status": {"State": state, "Err": "exit (3)"},
             })
         };
-        let tasks: Vec<Value> = tasks.iter().enumerate().map(task).collect();
-        outcome(&json!({"Spec": {"Mode": mode}}), &tasks)
+        let tasks: Vec<Task> = decode(tasks.iter().enumerate().map(task).collect()).unwrap();
+        outcome(&decode(json!({"Spec": {"Mode": mode}})).unwrap(), &tasks)
     }
 
     #[test]

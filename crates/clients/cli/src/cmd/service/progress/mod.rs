@@ -12,12 +12,14 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use skep_client::url;
+use skep_objects::api::{service::Service, task::Task};
 use skep_objects::jobs::UpdateKind;
 
 use self::job::JobProgress;
 use self::running::ReplicaProgress;
 use self::why::why;
 use crate::cmd::objects::text;
+use crate::cmd::typed::decode;
 use crate::context::Context;
 use crate::error::CliError;
 use crate::output::{Extent, Messages};
@@ -135,10 +137,12 @@ impl ProgressView {
             let (tasks, nodes) = fetch_tasks(context, id).await?;
             let is_well = self.update(&service, &tasks, &nodes);
             self.explain(&tasks);
-            let outcome = (!is_well && !is_changing).then(|| ended::outcome(&service, &tasks));
+            let decoded: Service = decode(service.clone())?;
+            let tasks: Vec<Task> = decode(tasks.into())?;
+            let outcome = (!is_well && !is_changing).then(|| ended::outcome(&decoded, &tasks));
             if !is_well
                 && rollback == Rollback::IsFailure
-                && let Some(error) = ended::repeated_failure(&service, &tasks)
+                && let Some(error) = ended::repeated_failure(&decoded, &tasks)
             {
                 return Err(self.stopped(&format!("service {shown} keeps failing"), &error));
             }
