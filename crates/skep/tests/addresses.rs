@@ -3,9 +3,7 @@
 use serde_json::Value;
 use skep_testkit::{Host, Lab, LabSpec, eventually, images};
 
-fn words(line: &str) -> Vec<&str> {
-    line.split(' ').collect()
-}
+use crate::command_line::words;
 
 fn info(host: &Host) -> Value {
     host.api("GET", "/info", None).unwrap().json()["Swarm"].clone()

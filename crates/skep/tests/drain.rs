@@ -58,10 +58,7 @@ impl Site {
 
     /// A command line on the manager; `~` is a blank within a word.
     fn docker(&self, line: &str) -> String {
-        let words = line.split_ascii_whitespace();
-        let words: Vec<String> = words.map(|word| word.replace('~', " ")).collect();
-        let words: Vec<&str> = words.iter().map(String::as_str).collect();
-        self.manager().docker(&words).ok()
+        crate::command_line::docker(self.manager(), line).ok()
     }
 
     /// A service on the network, up when this returns.

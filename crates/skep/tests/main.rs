@@ -10,6 +10,7 @@ mod builds;
 mod cli;
 mod cli_host;
 mod clients;
+mod command_line;
 mod csi;
 mod dashboard;
 mod drain;

@@ -6,7 +6,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use skep_testkit::{Cluster, Host, Output, Registry, TestCluster as _, eventually, get_in};
+use skep_testkit::{Cluster, Host, Registry, TestCluster as _, eventually, get_in};
+
+use crate::command_line::docker;
 
 struct Site {
     cluster: Cluster,
@@ -24,13 +26,6 @@ fn in_namespace(namespace: &Path, line: &str) {
         .unwrap();
     let said = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(output.status.success(), "{line}: {said}");
-}
-
-/// A command line on a host; `~` is a blank within a word.
-fn run(host: &Host, line: &str) -> Output {
-    let words = line.split_ascii_whitespace();
-    let words: Vec<String> = words.map(|word| word.replace('~', " ")).collect();
-    host.docker(&words.iter().map(String::as_str).collect::<Vec<_>>())
 }
 
 impl Site {
@@ -62,11 +57,11 @@ impl Site {
     }
 
     fn docker(&self, line: &str) -> String {
-        run(self.manager(), line).ok()
+        docker(self.manager(), line).ok()
     }
 
     fn refused(&self, line: &str) -> String {
-        run(self.manager(), line).refused()
+        docker(self.manager(), line).refused()
     }
 
     /// The page of an address, as seen from a namespace.
@@ -134,7 +129,7 @@ fn both_families(site: &Site) {
     let asker = site.container(site.manager(), "asker");
     let exec = |line: &str| {
         let all = format!("exec {asker} {line}");
-        let said = run(site.manager(), &all);
+        let said = docker(site.manager(), &all);
         if said.code == 0 {
             Ok(said.stdout)
         } else {
@@ -207,7 +202,7 @@ fn kept_apart(site: &Site) {
         let asked = site.page(&site.client, &format!("{address}:80"), "/");
         assert!(asked.is_err(), "{network}: {asked:?}");
     }
-    let named = run(site.manager(), &format!("exec {alien} nslookup web"));
+    let named = docker(site.manager(), &format!("exec {alien} nslookup web"));
     assert!(!named.stdout.contains("10.60."), "{}", named.stdout);
 }
 

@@ -10,11 +10,9 @@ use std::time::SystemTime;
 use skep_testkit::database::{self, IMAGE, Writers};
 use skep_testkit::{Cluster, Host, Output, eventually, images};
 
-const DOMAIN: &str = "shop.test";
+use crate::command_line::words;
 
-fn words(line: &str) -> Vec<&str> {
-    line.split(' ').collect()
-}
+const DOMAIN: &str = "shop.test";
 
 /// Builds the web application, on this host only.
 fn build(host: &Host, folder: &Path, page: &str) {

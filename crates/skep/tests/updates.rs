@@ -67,8 +67,7 @@ impl Shape {
 }
 
 fn docker(site: &Site, line: &str) -> String {
-    let words: Vec<&str> = line.split_ascii_whitespace().collect();
-    site.cluster.hosts[0].docker(&words).ok()
+    crate::command_line::docker(&site.cluster.hosts[0], line).ok()
 }
 
 /// Each published port answers on each node, at once.

@@ -15,9 +15,7 @@ const HOSTS: [usize; 5] = [0, 3, 4, 1, 2];
 /// A command line on a host; `IMAGE` is the image of the registry, `~` a blank within a word.
 fn run(site: &Site, host: usize, line: &str) -> Output {
     let line = line.replace("IMAGE", &site.image);
-    let words = line.split_ascii_whitespace();
-    let words: Vec<String> = words.map(|word| word.replace('~', " ")).collect();
-    site.cluster.hosts[HOSTS[host]].docker(&words.iter().map(String::as_str).collect::<Vec<_>>())
+    crate::command_line::docker(&site.cluster.hosts[HOSTS[host]], &line)
 }
 
 /// The same where it is to succeed.

@@ -13,7 +13,9 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 
 use serde_json::Value;
-use skep_testkit::{Bucket, Host, Lab, LabSpec, Output, eventually, images};
+use skep_testkit::{Bucket, Host, Lab, LabSpec, eventually, images};
+
+use crate::command_line::skep;
 
 struct Site {
     lab: Lab,
@@ -71,11 +73,6 @@ fn status(host: &Host, volume: &str) -> Value {
     let shown = host.docker(&["volume", "inspect", volume]).ok();
     let shown: Value = serde_json::from_str(&shown).unwrap();
     shown[0]["Status"]["Backup"].clone()
-}
-
-/// Runs a command line of skep whose words have no blanks.
-fn skep(host: &Host, line: &str) -> Output {
-    host.skep(&line.split_ascii_whitespace().collect::<Vec<_>>())
 }
 
 /// Creates a volume with a retention, whose schedule is not due during a test.

@@ -12,6 +12,8 @@ use serde_json::Value;
 use skep_testkit::csi::{DRIVER, Storage};
 use skep_testkit::{Cluster, Host, Site, TestCluster, eventually};
 
+use crate::command_line::checked::docker;
+
 /// The drivers run on the workers only: the leader reaches them there.
 const WORKERS: [usize; 2] = [3, 4];
 
@@ -20,18 +22,6 @@ fn start() -> (Site, Storage) {
     let site = cluster.with_busybox(env!("CARGO_BIN_EXE_skep")).unwrap();
     let storage = Storage::new(&site.cluster.dir().join("storage")).unwrap();
     (site, storage)
-}
-
-fn words(line: &str) -> Vec<String> {
-    let words = line.split_ascii_whitespace();
-    words.map(|word| word.replace('~', " ")).collect()
-}
-
-/// A command line of Docker; `~` is a blank within a word.
-fn docker(host: &Host, line: &str) -> String {
-    let words = words(line);
-    let words: Vec<&str> = words.iter().map(String::as_str).collect();
-    host.docker(&words).ok()
 }
 
 /// The host where the service's task runs.

@@ -13,7 +13,9 @@ mod volumes;
 
 use std::path::PathBuf;
 
-use skep_testkit::{ChildGuard, Cluster, Host, Lab, LabSpec, Output, eventually, images};
+use skep_testkit::{ChildGuard, Cluster, Host, Lab, LabSpec, eventually, images};
+
+use crate::command_line::docker;
 
 /// One host with a daemon and a small image.
 fn one_host() -> Lab {
@@ -36,10 +38,6 @@ fn standard_cluster() -> Cluster {
             .ok();
     }
     cluster
-}
-
-fn docker(host: &Host, line: &str) -> Output {
-    host.docker(&line.split_whitespace().collect::<Vec<_>>())
 }
 
 /// A program of `plugin.py` on a host, which ends with the test.

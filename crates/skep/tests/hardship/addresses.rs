@@ -1,10 +1,8 @@
 //! The ingress network runs out of addresses.
 
-use skep_testkit::{Cluster, Host, eventually, images};
+use skep_testkit::{Cluster, eventually, images};
 
-fn docker(host: &Host, line: &str) -> String {
-    host.docker(&line.split(' ').collect::<Vec<_>>()).ok()
-}
+use crate::command_line::checked::docker;
 
 #[test]
 fn writes_go_on_and_waiting_tasks_start_when_services_are_removed() {

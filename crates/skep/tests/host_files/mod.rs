@@ -7,7 +7,9 @@ mod dev;
 use std::path::Path;
 
 use serde_json::{Value, json};
-use skep_testkit::{Host, Lab, LabSpec, Output, images};
+use skep_testkit::{Host, Lab, LabSpec, images};
+
+use crate::command_line::docker;
 
 /// One host with a daemon and the image `small`.
 fn one_host() -> Lab {
@@ -21,10 +23,6 @@ fn import_image(host: &Host) {
     let image = images::busybox().unwrap();
     host.docker_with_input(&["import", "-", "small"], &image)
         .ok();
-}
-
-fn docker(host: &Host, line: &str) -> Output {
-    host.docker(&line.split_whitespace().collect::<Vec<_>>())
 }
 
 /// Enables a managed plugin that bind-mounts `source` at `target`, and returns its pid.

@@ -14,9 +14,7 @@ use time::{Duration, OffsetDateTime};
 
 use external_signer::external_signer;
 
-fn words(line: &str) -> Vec<&str> {
-    line.split(' ').collect()
-}
+use crate::command_line::words;
 
 fn swarm(host: &Host) -> Value {
     host.api("GET", "/swarm", None).unwrap().json()

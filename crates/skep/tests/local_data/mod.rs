@@ -14,6 +14,8 @@ use serde_json::json;
 use skep_testkit::database::{self, IMAGE, Writers};
 use skep_testkit::{Cluster, ClusterBuilder, Host, Output, eventually};
 
+use crate::command_line::words;
+
 /// The indices of the two workers.
 const HOST4: usize = 3;
 const HOST5: usize = 4;
@@ -34,10 +36,6 @@ pub fn in_sequence(command: impl Fn() -> Output) -> String {
         output => Ok(output),
     });
     output.ok()
-}
-
-fn words(line: &str) -> Vec<&str> {
-    line.split_ascii_whitespace().collect()
 }
 
 #[track_caller]

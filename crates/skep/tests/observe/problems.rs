@@ -8,11 +8,9 @@ use std::process::Stdio;
 use skep_testkit::database::{copy_in, status};
 use skep_testkit::{ChildGuard, Cluster, Host, eventually, get_in, images};
 
-const WEB_ERRORS: &str = "service ps --no-trunc --format {{.Error}} web";
+use crate::command_line::checked::skep;
 
-fn skep(host: &Host, line: &str) -> String {
-    host.skep(&line.split_whitespace().collect::<Vec<_>>()).ok()
-}
+const WEB_ERRORS: &str = "service ps --no-trunc --format {{.Error}} web";
 
 fn count(host: &Host, check: &str) -> Option<u32> {
     let address = SocketAddr::from((host.address, 9323));

@@ -5,6 +5,8 @@ use std::process::Command;
 
 use skep_testkit::{Cluster, Host, eventually};
 
+pub use crate::command_line::checked::skep;
+pub use crate::command_line::words;
 use crate::proxy::{import_nginx, task_error};
 
 /// ann's password is `secret`.
@@ -26,15 +28,6 @@ pub fn swarm() -> Cluster {
     .ok();
     skep(host, "network create -d overlay front");
     cluster
-}
-
-pub fn words(line: &str) -> Vec<&str> {
-    line.split_whitespace().collect()
-}
-
-#[track_caller]
-pub fn skep(host: &Host, line: &str) -> String {
-    host.skep(&words(line)).ok()
 }
 
 #[track_caller]

@@ -7,12 +7,10 @@ use std::time::Duration;
 
 use skep_testkit::{Cluster, Host, eventually, eventually_within, images};
 
+use crate::command_line::words;
+
 fn program() -> &'static str {
     env!("CARGO_BIN_EXE_skep")
-}
-
-fn words(line: &str) -> Vec<&str> {
-    line.split(' ').collect()
 }
 
 /// Waits until the command's output is this, whatever it says meanwhile.

@@ -13,16 +13,11 @@ mod postgres;
 mod risks;
 mod swarm_restore;
 
-use skep_testkit::{Host, Output, eventually};
+use skep_testkit::{Host, eventually};
+
+use crate::command_line::docker;
 
 const SKEP: &str = env!("CARGO_BIN_EXE_skep");
-
-/// A command line of Docker; `~` is a blank within a word.
-fn docker(host: &Host, line: &str) -> Output {
-    let words = line.split_ascii_whitespace();
-    let words: Vec<String> = words.map(|word| word.replace('~', " ")).collect();
-    host.docker(&words.iter().map(String::as_str).collect::<Vec<_>>())
-}
 
 /// Waits until a command prints a text. Gives all that it prints.
 fn await_text(host: &Host, line: &str, text: &str) -> String {

@@ -8,16 +8,10 @@ mod names;
 
 use skep_testkit::{Cluster, Host, Lab, LabSpec, eventually, get_in, images};
 
+use crate::command_line::checked::docker;
+
 const IMAGE: &str = "box:1";
 const PROGRAM: &str = env!("CARGO_BIN_EXE_skep");
-
-/// Runs a command line. `~` is a blank within a word.
-fn docker(host: &Host, line: &str) -> String {
-    let words = line.split_ascii_whitespace();
-    let words: Vec<String> = words.map(|word| word.replace('~', " ")).collect();
-    host.docker(&words.iter().map(String::as_str).collect::<Vec<_>>())
-        .ok()
-}
 
 fn import(hosts: &[Host]) {
     let image = images::busybox().unwrap();

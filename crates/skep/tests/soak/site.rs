@@ -8,6 +8,7 @@ use serde_json::Value;
 use skep_testkit::database::{self, VOLUME, Writers};
 use skep_testkit::{ChildGuard, Cluster, Host, Output, eventually, images};
 
+pub use crate::command_line::words;
 use crate::soak::hygiene::Usage;
 use crate::soak::local_data::{self, Databases};
 use crate::soak::peers::{self, Peers, run};
@@ -73,10 +74,6 @@ pub fn start_daemon(host: &mut Host) {
     let flags = peers::configure(host);
     host.start_with(&flags.each_ref().map(String::as_str))
         .unwrap();
-}
-
-pub fn words(line: &str) -> Vec<&str> {
-    line.split_ascii_whitespace().collect()
 }
 
 /// A successful answer of the API, or why there is none.

@@ -2,9 +2,7 @@
 
 use skep_testkit::{Cluster, Host, Output, images};
 
-fn skep(host: &Host, line: &str) -> Output {
-    host.skep(&line.split(' ').collect::<Vec<_>>())
-}
+use crate::command_line::skep;
 
 fn deploy(host: &Host, command: &str) -> Output {
     let file = host.dir.join("stack.yml");

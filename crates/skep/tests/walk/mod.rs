@@ -7,6 +7,4 @@ mod tasks;
 mod tour;
 mod tutorials;
 
-fn words(line: &str) -> Vec<&str> {
-    line.split(' ').collect()
-}
+use crate::command_line::words;
