@@ -2,8 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::OPERATIONS_LABEL;
-use crate::swarmkit::{Node, Task, UpdateStatus};
+use crate::swarmkit::{Task, UpdateStatus};
 
 /// Labels of the tool swarm-cronjob.
 pub const CRONJOB_ENABLE: &str = "swarm.cronjob.enable";
@@ -139,13 +138,6 @@ pub fn has_service_label(task: &Task, label: &str) -> bool {
     annotations
         .and_then(|it| it.labels.get(label))
         .is_some_and(|it| !it.is_empty())
-}
-
-/// False for dockerd and for older releases of skep: see [`OPERATIONS_LABEL`].
-#[must_use]
-pub fn supports_operations(node: &Node) -> bool {
-    let engine = node.description.as_ref().and_then(|it| it.engine.as_ref());
-    engine.is_some_and(|it| it.labels.contains_key(OPERATIONS_LABEL))
 }
 
 #[cfg(test)]

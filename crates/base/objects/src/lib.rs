@@ -25,6 +25,7 @@ pub mod api;
 pub mod autoscale;
 pub mod backup_destination;
 pub mod backup_state;
+pub mod capabilities;
 mod commit;
 pub mod convert;
 pub mod encoding;

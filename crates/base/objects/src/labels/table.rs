@@ -217,7 +217,7 @@ table! {
         UPGRADE_PROGRESS_LABEL = "skep.upgrade.progress", [Config], any, "", "", "How far `swarm upgrade` is";
         UPGRADE_FAILURE_LABEL = "skep.upgrade.failure", [Node], any, "", "", "Why its upgrade over SSH has failed, for the doctor";
         OPERATIONS_LABEL = "skep.operations", [Engine], any, "", "", "`true` if the node supports secret variables, one-off tasks, hooks and schedules";
-        LOCAL_DATA_LABEL = "skep.local-data", [Engine], any, "", "", "`true` if the node reports its local volumes, and can move them";
+        CAPABILITIES_LABEL = "skep.capabilities", [Engine], any, "", "", "The features that the node supports, separated by commas";
         OBSTACLE_LABEL = "skep.copies.obstacle", [Engine], any, "", "",
             "Why the node cannot store replicated volumes";
         DATA_PATH_LABEL = "skep.data-path-addr", [Engine], any, "", "",

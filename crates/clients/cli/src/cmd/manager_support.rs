@@ -2,18 +2,17 @@
 
 use serde_json::Value;
 use skep_client::{filters, url};
-use skep_objects::{OPERATIONS_LABEL, PRE_DEPLOY_LABEL, SCHEDULE_LABEL, secret_variables};
+use skep_objects::api::node::Node;
+use skep_objects::capabilities::Capability;
+use skep_objects::{PRE_DEPLOY_LABEL, SCHEDULE_LABEL, secret_variables};
 
-use super::objects::text;
+use super::typed::get;
 use crate::context::Context;
 use crate::error::CliError;
 
 pub(super) async fn require(context: &Context, feature: &str) -> Result<(), CliError> {
     let filter = filters(&["role=manager".to_owned()])?;
-    let managers = context
-        .client
-        .get(&url("/nodes", &[("filters", &filter)]))
-        .await?;
+    let managers: Vec<Node> = get(&context.client, &url("/nodes", &[("filters", &filter)])).await?;
     match older_manager(&managers) {
         Some(name) => Err(CliError::new(format!(
             "the manager {name} does not support {feature}: upgrade it first"
@@ -22,13 +21,11 @@ pub(super) async fn require(context: &Context, feature: &str) -> Result<(), CliE
     }
 }
 
-pub(super) fn older_manager(managers: &Value) -> Option<&str> {
-    let all = managers.as_array()?.iter();
-    let older = all.filter(|it| it["Description"]["Engine"]["Labels"][OPERATIONS_LABEL].is_null());
-    // A node that has just joined has no description.
-    older
-        .map(|it| text(it, "/Description/Hostname"))
-        .find(|it| !it.is_empty())
+pub(super) fn older_manager(managers: &[Node]) -> Option<&str> {
+    let older = managers
+        .iter()
+        .find(|it| it.lacks(Capability::Operations))?;
+    Some(&older.description.hostname)
 }
 
 /// Makes no request for a spec without hook, schedule and secret variables.
@@ -66,9 +63,10 @@ mod tests {
 
     #[test]
     fn only_a_described_manager_without_the_label_is_older() {
-        let new = json!({"Description": {"Hostname": "a", "Engine": {"Labels": {OPERATIONS_LABEL: "true"}}}});
+        let new = json!({"Description": {"Hostname": "a", "Engine": {"Labels": {"skep.operations": "true"}}}});
         let old = json!({"Description": {"Hostname": "b", "Engine": {}}});
-        assert_eq!(older_manager(&json!([new, {}])), None);
-        assert_eq!(older_manager(&json!([new, {}, old])), Some("b"));
+        let nodes: Vec<Node> = crate::cmd::typed::decode(json!([new, {}, old])).unwrap();
+        assert_eq!(older_manager(&nodes[..2]), None);
+        assert_eq!(older_manager(&nodes), Some("b"));
     }
 }

@@ -331,12 +331,7 @@ impl Networks {
         }
         let subnets = super::pools::host_subnets();
         labels.push((skep_objects::SUBNETS_LABEL.to_owned(), subnets));
-        let supported = [
-            skep_objects::ADDED_SUBNETS_LABEL,
-            skep_objects::LOCAL_DATA_LABEL,
-            skep_objects::OPERATIONS_LABEL,
-        ];
-        labels.extend(supported.map(|label| (label.to_owned(), "true".to_owned())));
+        labels.extend(skep_objects::capabilities::own_labels());
         labels
     }
 }

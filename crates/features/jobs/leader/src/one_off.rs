@@ -13,9 +13,7 @@ use skep_objects::swarmkit::{
     Annotations, HealthConfig, Mount, ReplicatedJob, RestartPolicy, Service, ServiceSpec, TaskSpec,
     Volume, mount,
 };
-use skep_objects::{
-    LOST_AFTER_LABEL, ONE_OFF_ATTACHED_LABEL, ONE_OFF_LABEL, OPERATIONS_LABEL, ids,
-};
+use skep_objects::{LOST_AFTER_LABEL, ONE_OFF_ATTACHED_LABEL, ONE_OFF_LABEL, capabilities, ids};
 use skep_store::{Tx, TxError, View};
 
 use crate::settings::{Labels, labels_of};
@@ -106,7 +104,7 @@ pub fn spec(
             ONE_OFF_ATTACHED_LABEL.to_owned(),
             format!("{rows}x{columns}"),
         );
-        constraints.push(format!("engine.labels.{OPERATIONS_LABEL}==true"));
+        constraints.push(capabilities::operations_constraint());
     }
     let name = of.annotations.as_ref().map_or("", |it| &it.name);
     let name = format!("{}{:.6}", name_prefix(name, purpose), ids::new_id());

@@ -4,12 +4,10 @@ use std::sync::Arc;
 
 use skep_manager::is_dockerd;
 use skep_objects::HTTP_LABEL;
+use skep_objects::capabilities::Capability;
 use skep_objects::swarmkit::{Node, NodeRole, Service, ServiceSpec};
 use skep_routes::PROTECTION_LABELS;
 use skep_store::{StoreObject, View};
-
-/// The major engine version that the first release with these labels reports.
-const FIRST_ENGINE_VERSION: u32 = 29;
 
 /// `current` is the spec that an update replaces. Its labels may stay, with the same domains.
 ///
@@ -60,22 +58,11 @@ fn value<'a>(spec: &'a ServiceSpec, label: &str) -> Option<&'a String> {
 
 /// A dockerd is none: as the leader, it computes no routes.
 fn is_older_manager(node: &Node) -> bool {
-    let major = || {
-        node.description
-            .as_ref()?
-            .engine
-            .as_ref()?
-            .engine_version
-            .split('.')
-            .next()?
-            .parse::<u32>()
-            .ok()
-    };
     node.spec
         .as_ref()
         .is_some_and(|it| it.desired_role() == NodeRole::Manager)
         && !is_dockerd(node)
-        && major().is_some_and(|it| it < FIRST_ENGINE_VERSION)
+        && node.lacks(Capability::RouteProtections)
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use serde::Deserialize;
 use serde_json::json;
 use skep_jobs::one_off::{self, Purpose};
-use skep_objects::jobs::supports_operations;
+use skep_objects::capabilities::Capability;
 use skep_objects::swarmkit::{ContainerSpec, CreateServiceRequest, NodeRole, ServiceSpec};
 use skep_objects::{PRE_DEPLOY_LABEL, SCHEDULE_LABEL};
 use skep_store::StoreObject as _;
@@ -169,7 +169,7 @@ pub(super) fn require_support(call: &Call, feature: &str) -> Result<()> {
     let view = call.api.swarm.view()?;
     let mut older = view
         .nodes()
-        .filter(|it| it.role() == NodeRole::Manager && !supports_operations(it));
+        .filter(|it| it.role() == NodeRole::Manager && !it.supports(Capability::Operations));
     match older.find_map(|it| it.description.as_ref()) {
         Some(node) => Err(ApiError::invalid(format!(
             "the manager {} does not support {feature}: upgrade it first",

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use skep_objects::ADDED_SUBNETS_LABEL;
+use skep_objects::capabilities::Capability;
 use skep_objects::swarmkit::{Network, Node};
 use skep_store::{TxError, View};
 
@@ -55,10 +55,9 @@ pub fn may_grow(network: &Network, view: &View) -> bool {
 
 /// The nodes that would not reach an added subnet: dockerd, and earlier releases.
 pub fn nodes_against_growth(view: &View) -> impl Iterator<Item = &Node> {
-    view.nodes().map(|node| &**node).filter(|node| {
-        let engine = node.description.as_ref().and_then(|it| it.engine.as_ref());
-        engine.is_some_and(|engine| !engine.labels.contains_key(ADDED_SUBNETS_LABEL))
-    })
+    view.nodes()
+        .map(|node| &**node)
+        .filter(|node| node.lacks(Capability::AddedSubnets))
 }
 
 /// All IPv4 subnets of a network that has grown. Empty for others.

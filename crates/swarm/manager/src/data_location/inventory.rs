@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 use skep_local_data::Content;
-use skep_objects::LOCAL_DATA_LABEL;
+use skep_objects::capabilities::Capability;
 use skep_objects::swarmkit::Node;
 use skep_store::View;
 use skep_store::records::{Json, NamedRecord, Record};
@@ -107,7 +107,8 @@ impl Inventory {
 
     /// Whether the node is still to report its volumes.
     pub(super) fn is_due(view: &View, node: &Node) -> Read<bool> {
-        Ok(reports_data(node) && Self::of(view, &node.id)?.is_none_or(|it| it.is_outdated))
+        Ok(node.supports(Capability::LocalData)
+            && Self::of(view, &node.id)?.is_none_or(|it| it.is_outdated))
     }
 }
 
@@ -129,11 +130,4 @@ impl PathSearch {
     pub fn of(view: &View, path: &str) -> Read<Option<Self>> {
         Self::get(view, &prefix("path-search", path))
     }
-}
-
-/// False for dockerd and for older releases of skep.
-#[must_use]
-pub fn reports_data(node: &Node) -> bool {
-    let engine = node.description.as_ref().and_then(|it| it.engine.as_ref());
-    engine.is_some_and(|it| it.labels.contains_key(LOCAL_DATA_LABEL))
 }

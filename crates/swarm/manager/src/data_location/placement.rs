@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use skep_objects::capabilities::Capability;
 use skep_objects::ids::new_id;
 use skep_objects::swarmkit::node_spec::Availability;
 use skep_objects::swarmkit::{Node, Task, node_status::State};
@@ -10,7 +11,7 @@ use skep_store::{Tx, TxError, View};
 
 use super::claim::Claim;
 use super::data_move::DataMove;
-use super::inventory::{Inventory, PathSearch, reports_data};
+use super::inventory::{Inventory, PathSearch};
 use super::names::{Read, describe, is_path};
 use super::search::{Found, find};
 use super::slot::{DataSlot, DataUse, lost_after};
@@ -130,7 +131,7 @@ fn awaits_reports(tx: &mut Tx, slot: &DataSlot, data: &DataUse) -> Result<bool, 
             begun: now,
             pending: tx
                 .nodes()
-                .filter(|it| reports_data(it))
+                .filter(|it| it.supports(Capability::LocalData))
                 .map(|it| it.id.clone())
                 .collect(),
             answers: Default::default(),

@@ -2,9 +2,11 @@
 
 use serde_json::{Value, json};
 use skep_client::{escape, url};
-use skep_objects::OPERATIONS_LABEL;
+use skep_objects::api::node::Node;
+use skep_objects::capabilities::Capability;
 
 use crate::cmd::objects::text;
+use crate::cmd::typed::get;
 use crate::context::Context;
 use crate::error::CliError;
 use crate::grammar::Matches;
@@ -73,13 +75,13 @@ pub(super) async fn choose(
 
 async fn reach(context: &Context, task: &Value) -> Result<Target, CliError> {
     let id = text(task, "/NodeID");
-    let node = context.client.get(&format!("/nodes/{id}")).await?;
+    let node: Node = get(&context.client, &format!("/nodes/{id}")).await?;
     let engine = context.with_client(context.client.of_node(id));
     let path = format!(
         "/containers/{}/json",
         escape(text(task, "/Status/ContainerStatus/ContainerID"))
     );
-    let is_current = node["Description"]["Engine"]["Labels"][OPERATIONS_LABEL] == "true";
+    let is_current = !node.lacks(Capability::Operations);
     let container = engine.client.get(&path).await.map_err(|error| {
         let advice = if is_current {
             ""
@@ -88,7 +90,7 @@ async fn reach(context: &Context, task: &Value) -> Result<Target, CliError> {
         };
         CliError::new(format!(
             "the task on {} is not available: {}{advice}",
-            text(&node, "/Description/Hostname"),
+            node.description.hostname,
             error.reason()
         ))
     })?;

@@ -1,6 +1,7 @@
 //! Finds out how each node can be upgraded, before anything is changed.
 
 use skep_objects::api::{node::Node as ApiNode, swarm::Swarm, system::Info};
+use skep_objects::capabilities::Capability;
 use skep_upgrade_protocol::{Phase, Status};
 
 use super::health::leader_of_all_managers;
@@ -69,7 +70,9 @@ async fn nodes(context: &Context, ssh: &[String]) -> Result<(Vec<Node>, Vec<Node
                 )));
             }
             Ok(status) => node.before = status,
-            Err(error) if error.is_not_found() => node.ssh = Some(over_ssh(object, ssh).await?),
+            Err(error) if object.lacks(Capability::Upgrade) && error.is_not_found() => {
+                node.ssh = Some(over_ssh(object, ssh).await?)
+            }
             Err(error) => {
                 node.before.refusal =
                     format!("it runs dockerd, or does not answer: {}", error.reason())

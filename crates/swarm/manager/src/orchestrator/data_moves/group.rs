@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use skep_local_data::Phase;
+use skep_objects::capabilities::Capability;
 use skep_objects::ids::new_id;
 use skep_objects::swarmkit::node_spec::Availability;
 use skep_objects::swarmkit::{Node, Service};
@@ -12,7 +13,7 @@ use skep_store::{StoreObject as _, View};
 
 use crate::data_location::claim::Claim;
 use crate::data_location::data_move::DataMove;
-use crate::data_location::inventory::{Inventory, NodeVolume, reports_data};
+use crate::data_location::inventory::{Inventory, NodeVolume};
 use crate::data_location::names::{Read, describe, hostname, is_path};
 use crate::data_location::search::tasks_with;
 use crate::data_location::slot::DataSlot;
@@ -121,7 +122,7 @@ impl Group {
         match view.node(&self.from) {
             None => Some(format!("{name} was removed")),
             Some(node) if is_down(node) => Some(format!("{name} is down")),
-            Some(node) if !reports_data(node) => {
+            Some(node) if !node.supports(Capability::LocalData) => {
                 Some(format!("{name} runs dockerd or an older skep"))
             }
             Some(_) => None,
@@ -174,8 +175,8 @@ impl Group {
             volumes().any(|it| tasks_with(view, it, &node.id).next().is_some())
                 || DataMove::all(view).flatten().any(is_rival)
         };
-        let can_receive =
-            reports_data(node) && matches!(Inventory::of(view, &node.id), Ok(Some(_)));
+        let can_receive = node.supports(Capability::LocalData)
+            && matches!(Inventory::of(view, &node.id), Ok(Some(_)));
         self.refusal(view, node)
             .or_else(|| self.occupied.get(&node.id).cloned())
             .or_else(|| (!can_receive).then(|| "it runs dockerd or an older skep".to_owned()))

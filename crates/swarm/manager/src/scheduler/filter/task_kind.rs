@@ -1,5 +1,6 @@
 //! The nodes that can run a kind of task, whatever their free resources.
 
+use skep_objects::capabilities::Capability;
 use skep_objects::swarmkit::node_spec::Availability;
 use skep_objects::swarmkit::{
     Mount, Node, Platform, PluginDescription, TaskSpec, mount, node_status,
@@ -49,7 +50,7 @@ impl TaskKind {
         if !self.meets_constraints(node) {
             return Some(Refusal::Constraint);
         }
-        if self.has_secret_variables && !skep_objects::jobs::supports_operations(node) {
+        if self.has_secret_variables && !node.supports(Capability::Operations) {
             return Some(Refusal::SecretVariables);
         }
         (!fits_platforms(node, &self.platforms)).then_some(Refusal::Platform)

@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use skep_local_data::{Content, Phase, Progress};
 use skep_manager::local_data::{self, DataMove, Inventory, NodeVolume};
-use skep_objects::LOCAL_DATA_LABEL;
 use skep_objects::local_data::{MoveRequest, SlotData};
 use skep_objects::swarmkit::{Mount, ReplicatedService, ServiceSpec, mount, service_spec::Mode};
 use skep_store::records::{NamedRecord as _, Record as _};
@@ -36,7 +35,9 @@ fn swarm() -> Sim {
                     .get_or_insert_default()
                     .engine
                     .get_or_insert_default();
-                engine.labels.insert(LOCAL_DATA_LABEL.into(), "true".into());
+                engine
+                    .labels
+                    .extend(skep_objects::capabilities::own_labels());
             })
         });
     }

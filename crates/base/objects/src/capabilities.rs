@@ -1,0 +1,124 @@
+//! What a node supports. Nodes publish a list in an engine label, and only this module knows the releases without one.
+
+use std::collections::BTreeMap;
+
+use crate::{
+    ADDED_SUBNETS_LABEL, CAPABILITIES_LABEL, DATA_PATH_LABEL, OPERATIONS_LABEL, api, swarmkit,
+};
+
+/// A feature that dockerd or an earlier release lacks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Capability {
+    /// Subnets that are added to a full overlay network.
+    AddedSubnets,
+    /// Reports and moves of local volumes.
+    LocalData,
+    /// Secret variables, one-off tasks, hooks and schedules.
+    Operations,
+    /// The `skep.http.*` labels that restrict access to a route.
+    RouteProtections,
+    /// The routes below `/system/upgrade`.
+    Upgrade,
+}
+
+const NAMES: [(Capability, &str); 5] = [
+    (Capability::AddedSubnets, "added-subnets"),
+    (Capability::LocalData, "local-data"),
+    (Capability::Operations, "operations"),
+    (Capability::RouteProtections, "route-protections"),
+    (Capability::Upgrade, "upgrade"),
+];
+
+/// The engine labels of this release. Managers and clients of 0f2f22c3 read the last two.
+pub fn own_labels() -> [(String, String); 3] {
+    let list = NAMES.map(|it| it.1).join(",");
+    [
+        (CAPABILITIES_LABEL, &*list),
+        (ADDED_SUBNETS_LABEL, "true"),
+        (OPERATIONS_LABEL, "true"),
+    ]
+    .map(|(name, value)| (name.to_owned(), value.to_owned()))
+}
+
+/// A placement constraint for [`Capability::Operations`]. Constraints cannot search a list.
+pub fn operations_constraint() -> String {
+    format!("engine.labels.{OPERATIONS_LABEL}==true")
+}
+
+impl Capability {
+    fn is_in(self, labels: &BTreeMap<String, String>, engine_version: &str) -> bool {
+        if let Some(list) = labels.get(CAPABILITIES_LABEL) {
+            return list.split(',').any(|name| NAMES.contains(&(self, name)));
+        }
+        let major = || engine_version.split('.').next()?.parse::<u32>().ok();
+        match self {
+            Self::AddedSubnets => labels.contains_key(ADDED_SUBNETS_LABEL),
+            Self::Operations | Self::Upgrade => labels.contains_key(OPERATIONS_LABEL),
+            // 0f2f22c3 was the first to report this version of Docker.
+            Self::RouteProtections => labels.contains_key(DATA_PATH_LABEL) && major() >= Some(29),
+            Self::LocalData => false,
+        }
+    }
+}
+
+impl swarmkit::Node {
+    pub fn supports(&self, capability: Capability) -> bool {
+        self.support(capability) == Some(true)
+    }
+
+    /// A node that has just joined has no description, and neither supports nor lacks anything.
+    pub fn lacks(&self, capability: Capability) -> bool {
+        self.support(capability) == Some(false)
+    }
+
+    fn support(&self, capability: Capability) -> Option<bool> {
+        let engine = self.description.as_ref()?.engine.as_ref()?;
+        Some(capability.is_in(&engine.labels, &engine.engine_version))
+    }
+}
+
+impl api::node::Node {
+    /// False for a node that has just joined, and has no description.
+    pub fn lacks(&self, capability: Capability) -> bool {
+        let engine = &self.description.engine;
+        !self.description.hostname.is_empty()
+            && !capability.is_in(&engine.labels, &engine.engine_version)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn supported(labels: BTreeMap<String, String>, version: &str) -> String {
+        let found = NAMES.iter().filter(|it| it.0.is_in(&labels, version));
+        Vec::from_iter(found.map(|it| it.1)).join(",")
+    }
+
+    #[test]
+    fn the_list_decides_and_unknown_names_are_ignored() {
+        let mut labels = BTreeMap::from(own_labels());
+        assert_eq!(supported(labels.clone(), ""), labels[CAPABILITIES_LABEL]);
+        labels.insert(CAPABILITIES_LABEL.into(), "newer,upgrade".into());
+        assert_eq!(supported(labels, "29.0"), "upgrade");
+    }
+
+    #[test]
+    fn releases_without_a_list_are_recognised() {
+        let with = |names: &[&str]| {
+            names
+                .iter()
+                .map(|it| (it.to_string(), "true".into()))
+                .collect()
+        };
+        assert_eq!(supported(with(&[]), "29.1.0"), "");
+        assert_eq!(supported(with(&[DATA_PATH_LABEL]), "28.2.2"), "");
+        assert_eq!(
+            supported(
+                with(&[DATA_PATH_LABEL, ADDED_SUBNETS_LABEL, OPERATIONS_LABEL]),
+                "29.1.0"
+            ),
+            "added-subnets,operations,route-protections,upgrade"
+        );
+    }
+}
