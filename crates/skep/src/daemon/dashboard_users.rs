@@ -1,7 +1,7 @@
 //! Reports dashboard users whose records cannot be decoded. They are configs, which the manager does not look into.
 
 use skep_async_trait::async_trait;
-use skep_manager::{LeaderService, Term};
+use skep_manager::{Diagnostics, LeaderService, ReadHooks, Term, WriteHooks};
 use skep_store::View;
 use skep_store::records::UnreadableRecord;
 use skep_supervisor::{ServiceError, StatusHandle};
@@ -21,7 +21,13 @@ impl LeaderService for DashboardUsers {
         }
         Ok(())
     }
+}
 
+impl WriteHooks for DashboardUsers {}
+
+impl ReadHooks for DashboardUsers {}
+
+impl Diagnostics for DashboardUsers {
     fn unreadable_records(&self, view: &View) -> Vec<UnreadableRecord> {
         let all = view.configs().filter_map(|config| {
             let annotations = config.spec.as_ref()?.annotations.as_ref()?;

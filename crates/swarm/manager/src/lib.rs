@@ -60,7 +60,9 @@ pub use manager::{Manager, ManagerConfig, ManagerError, ManagerExit, NewCluster}
 pub use orchestrator::rebalance::RebalanceRequest;
 pub use plugin_records::plugin_allocation;
 pub use records::RecordClient;
-pub use service::{LeaderService, LeaderServices, Reference, Sessions, Term};
+pub use service::{
+    Diagnostics, LeaderService, LeaderServices, ReadHooks, Reference, Sessions, Term, WriteHooks,
+};
 pub use unlock::unlock_key;
 
 /// What leader services use of the manager, beside [`volumes`].

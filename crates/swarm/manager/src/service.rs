@@ -24,7 +24,9 @@ use crate::volumes::find_secret;
 /// The part of a feature that runs on the leader. It lives as long as the daemon, and keeps what belongs to one term in
 /// a [`LeaderPart`]. Only `name` and `run` are required.
 #[async_trait]
-pub trait LeaderService: Debug + Send + Sync + 'static {
+pub trait LeaderService:
+    WriteHooks + ReadHooks + Diagnostics + Debug + Send + Sync + 'static
+{
     /// What `swarm doctor` and the log call it.
     fn name(&self) -> &'static str;
 
@@ -39,7 +41,10 @@ pub trait LeaderService: Debug + Send + Sync + 'static {
 
     /// Called when this manager no longer leads.
     fn end_term(&self) {}
+}
 
+/// A feature's part in the transactions of the control API.
+pub trait WriteHooks {
     /// Runs before a client's update of a service. With `true` the feature has taken it over, and it is not applied.
     fn intercept_service_update(
         &self,
@@ -60,14 +65,6 @@ pub trait LeaderService: Debug + Send + Sync + 'static {
         Ok(())
     }
 
-    /// Whether an intercepted update is still to be applied. Until then, no task of the service counts as up to date.
-    fn has_pending_update(&self, _view: &View, _service: &str) -> bool {
-        false
-    }
-
-    /// Adds information to a service before it is returned to a client.
-    fn describe_service(&self, _view: &View, _service: &mut Service) {}
-
     /// Runs in the transaction that removes a service.
     fn on_service_removal(&self, _tx: &mut Tx, _service: &Service) -> Result<(), TxError> {
         Ok(())
@@ -82,6 +79,17 @@ pub trait LeaderService: Debug + Send + Sync + 'static {
     fn references(&self, _view: &View) -> Vec<Reference> {
         Vec::new()
     }
+}
+
+/// What a feature adds to the responses of the control API.
+pub trait ReadHooks {
+    /// Whether an intercepted update is still to be applied. Until then, no task of the service counts as up to date.
+    fn has_pending_update(&self, _view: &View, _service: &str) -> bool {
+        false
+    }
+
+    /// Adds information to a service before it is returned to a client.
+    fn describe_service(&self, _view: &View, _service: &mut Service) {}
 
     /// Adds information to a volume before it is returned to a client.
     fn describe_volume(&self, _volume: &mut Volume) {}
@@ -90,7 +98,10 @@ pub trait LeaderService: Debug + Send + Sync + 'static {
     fn task_warning(&self, _task: &Task) -> Option<String> {
         None
     }
+}
 
+/// What a feature reports to operators.
+pub trait Diagnostics {
     /// For `swarm doctor`, the dashboard and alerts. Called on every manager, also on followers.
     fn problems(&self, _view: &View) -> Vec<Problem> {
         Vec::new()

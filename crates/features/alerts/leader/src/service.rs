@@ -5,7 +5,7 @@ use std::time::Duration;
 use skep_async_trait::async_trait;
 use skep_backoff::Backoff;
 use skep_manager::support::labels_of_swarm;
-use skep_manager::{LeaderService, Term};
+use skep_manager::{Diagnostics, LeaderService, ReadHooks, Term, WriteHooks};
 use skep_objects::problems::{Problem, WEBHOOK_LABEL};
 use skep_objects::swarmkit::ListNodesRequest;
 use skep_store::{Object, Store, View};
@@ -73,6 +73,12 @@ impl LeaderService for Alerts {
         Ok(())
     }
 }
+
+impl WriteHooks for Alerts {}
+
+impl ReadHooks for Alerts {}
+
+impl Diagnostics for Alerts {}
 
 impl Alerts {
     async fn send_while_set(&self, term: &Term, status: &StatusHandle, mut firing: Option<Firing>) {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use skep_async_trait::async_trait;
 use skep_manager::support::{ControlError, LeaderPart};
-use skep_manager::{LeaderService, Reference, Sessions, Term};
+use skep_manager::{Diagnostics, LeaderService, ReadHooks, Reference, Sessions, Term, WriteHooks};
 use skep_objects::problems::Problem;
 use skep_objects::swarmkit::{Service, Volume};
 use skep_rpc::skep_v1::backup_secrets_server::{BackupSecrets, BackupSecretsServer};
@@ -57,7 +57,9 @@ impl LeaderService for VolumeBackups {
         }
         Ok(())
     }
+}
 
+impl WriteHooks for VolumeBackups {
     fn on_service_removal(&self, tx: &mut Tx, service: &Service) -> Result<(), TxError> {
         states::remove_of(tx, &service.id)
     }
@@ -65,13 +67,17 @@ impl LeaderService for VolumeBackups {
     fn references(&self, view: &View) -> Vec<Reference> {
         secrets::references(view)
     }
+}
 
+impl ReadHooks for VolumeBackups {
     fn describe_volume(&self, volume: &mut Volume) {
         if let Ok(store) = self.0.get() {
             states::describe(&store.view(), volume);
         }
     }
+}
 
+impl Diagnostics for VolumeBackups {
     fn problems(&self, view: &View) -> Vec<Problem> {
         secrets::problems(view)
     }

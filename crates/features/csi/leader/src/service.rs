@@ -1,7 +1,7 @@
 //! Plugs the feature into the manager.
 
 use skep_async_trait::async_trait;
-use skep_manager::{LeaderService, Term};
+use skep_manager::{Diagnostics, LeaderService, ReadHooks, Term, WriteHooks};
 use skep_supervisor::{ServiceError, StatusHandle};
 
 use crate::controller::NodeControllers;
@@ -28,3 +28,9 @@ impl LeaderService for CsiLeader {
         Ok(())
     }
 }
+
+impl WriteHooks for CsiLeader {}
+
+impl ReadHooks for CsiLeader {}
+
+impl Diagnostics for CsiLeader {}

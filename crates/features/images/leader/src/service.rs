@@ -2,7 +2,7 @@
 
 use skep_async_trait::async_trait;
 use skep_manager::support::LeaderPart;
-use skep_manager::{LeaderService, Sessions, Term};
+use skep_manager::{Diagnostics, LeaderService, ReadHooks, Sessions, Term, WriteHooks};
 use skep_rpc::skep_v1::images_server::ImagesServer as ImagesGrpc;
 use skep_store::Store;
 use skep_supervisor::{ServiceError, StatusHandle};
@@ -53,3 +53,9 @@ impl LeaderService for ImagesLeader {
         Ok(())
     }
 }
+
+impl WriteHooks for ImagesLeader {}
+
+impl ReadHooks for ImagesLeader {}
+
+impl Diagnostics for ImagesLeader {}

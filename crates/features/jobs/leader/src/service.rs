@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use skep_async_trait::async_trait;
 use skep_manager::support::ControlError;
-use skep_manager::{LeaderService, Term};
+use skep_manager::{Diagnostics, LeaderService, ReadHooks, Term, WriteHooks};
 use skep_objects::ONE_OFF_LABEL;
 use skep_objects::problems::Problem;
 use skep_objects::swarmkit::{Service, UpdateServiceRequest};
@@ -31,7 +31,9 @@ impl LeaderService for Jobs {
         let work = event_loop::run(&term.store, &self.0, status);
         term.stop.run_until_cancelled(work).await.unwrap_or(Ok(()))
     }
+}
 
+impl WriteHooks for Jobs {
     fn intercept_service_update(
         &self,
         tx: &mut Tx,
@@ -66,7 +68,9 @@ impl LeaderService for Jobs {
         HookState::default().save(tx, &service.id)?;
         ScheduleState::default().save(tx, &service.id)
     }
+}
 
+impl ReadHooks for Jobs {
     fn has_pending_update(&self, view: &View, service: &str) -> bool {
         HookState::load(view, service).is_ok_and(|it| it.pending.is_some())
     }
@@ -74,7 +78,9 @@ impl LeaderService for Jobs {
     fn describe_service(&self, view: &View, service: &mut Service) {
         status::describe(view, service);
     }
+}
 
+impl Diagnostics for Jobs {
     fn problems(&self, view: &View) -> Vec<Problem> {
         view.services()
             .flat_map(|it| status::problems(view, it))

@@ -6,7 +6,7 @@ use std::time::Duration;
 use skep_async_trait::async_trait;
 use skep_manager::local_data::{Claim, DataMove, Inventory, NodeVolume, PathSearch};
 use skep_manager::support::LeaderPart;
-use skep_manager::{LeaderService, Sessions, Term};
+use skep_manager::{Diagnostics, LeaderService, ReadHooks, Sessions, Term, WriteHooks};
 use skep_objects::problems::Problem;
 use skep_objects::swarmkit::Task;
 use skep_rpc::skep_v1::{data_moves_server::DataMovesServer, local_data_server::LocalDataServer};
@@ -65,11 +65,17 @@ impl LeaderService for LocalDataLeader {
             ended = clean_up(&term.store, status) => ended,
         }
     }
+}
 
+impl WriteHooks for LocalDataLeader {}
+
+impl ReadHooks for LocalDataLeader {
     fn task_warning(&self, task: &Task) -> Option<String> {
         problems::of_task(&self.0.get().ok()?.store.view(), task)
     }
+}
 
+impl Diagnostics for LocalDataLeader {
     fn problems(&self, view: &View) -> Vec<Problem> {
         problems::all(view)
     }

@@ -3,7 +3,7 @@
 use skep_async_trait::async_trait;
 use skep_manager::support::LeaderPart;
 use skep_manager::support::{AuthPorts, readers};
-use skep_manager::{LeaderService, Reference, Sessions, Term};
+use skep_manager::{Diagnostics, LeaderService, ReadHooks, Reference, Sessions, Term, WriteHooks};
 use skep_objects::problems::{Problem, Subject};
 use skep_objects::swarmkit::{Service, Task};
 use skep_rpc::skep_v1::certificates_server::CertificatesServer;
@@ -66,11 +66,9 @@ impl LeaderService for ProxyLeader {
         certify::run(term.store.clone(), self.0.get()?, status, term.stop.clone()).await;
         Ok(())
     }
+}
 
-    fn references(&self, view: &View) -> Vec<Reference> {
-        crate::references::all(view)
-    }
-
+impl WriteHooks for ProxyLeader {
     fn on_service_removal(&self, tx: &mut Tx, service: &Service) -> Result<(), TxError> {
         inputs::keep_traefik_settings(tx, service)
     }
@@ -82,10 +80,18 @@ impl LeaderService for ProxyLeader {
         }
     }
 
+    fn references(&self, view: &View) -> Vec<Reference> {
+        crate::references::all(view)
+    }
+}
+
+impl ReadHooks for ProxyLeader {
     fn task_warning(&self, task: &Task) -> Option<String> {
         self.0.get().ok()?.problem(&task.service_id)
     }
+}
 
+impl Diagnostics for ProxyLeader {
     fn problems(&self, view: &View) -> Vec<Problem> {
         let problem = |(id, why): (String, String)| {
             if id.starts_with(skep_routes::RoutedContainer::ID_PREFIX) {

@@ -3,7 +3,7 @@
 use skep_async_trait::async_trait;
 use skep_manager::metrics::MetricFamily;
 use skep_manager::support::LeaderPart;
-use skep_manager::{LeaderService, Sessions, Term};
+use skep_manager::{Diagnostics, LeaderService, ReadHooks, Sessions, Term, WriteHooks};
 use skep_objects::problems::Problem;
 use skep_objects::swarmkit::{Task, Volume};
 use skep_rpc::skep_v1::copies_server::CopiesServer as CopiesGrpc;
@@ -49,7 +49,11 @@ impl LeaderService for ReplicationLeader {
         run::run(self.0.get()?, status, term.stop.clone()).await;
         Ok(())
     }
+}
 
+impl WriteHooks for ReplicationLeader {}
+
+impl ReadHooks for ReplicationLeader {
     fn describe_volume(&self, volume: &mut Volume) {
         if let Ok(volumes) = self.0.get() {
             volumes.describe(volume);
@@ -60,7 +64,9 @@ impl LeaderService for ReplicationLeader {
         task.volumes.first()?;
         self.0.get().ok()?.remarks(task)
     }
+}
 
+impl Diagnostics for ReplicationLeader {
     fn leader_problems(&self) -> Vec<Problem> {
         self.0
             .get()

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use skep_async_trait::async_trait;
 use skep_manager::support::{labels_of_swarm, newest_secret};
-use skep_manager::{LeaderService, Reference, Term};
+use skep_manager::{Diagnostics, LeaderService, ReadHooks, Reference, Term, WriteHooks};
 use skep_objects::problems::{Level, Problem};
 use skep_objects::{
     SWARM_BACKUP_KEEP_LABEL, SWARM_BACKUP_LABEL, SWARM_BACKUP_SECRET_LABEL, SWARM_BACKUP_TO_LABEL,
@@ -154,14 +154,20 @@ impl LeaderService for SwarmBackups {
         let work = self.follow_schedule(&term.store);
         term.stop.run_until_cancelled(work).await.unwrap_or(Ok(()))
     }
+}
 
+impl WriteHooks for SwarmBackups {
     fn references(&self, view: &View) -> Vec<Reference> {
         let labels = view.the_cluster().and_then(|it| labels_of_swarm(it));
         let secret =
             labels.and_then(|it| newest_secret(view, it.get(SWARM_BACKUP_SECRET_LABEL)?.trim()));
         Vec::from_iter(secret.map(|it| Reference::by_setting(&it.id, SWARM_BACKUP_SECRET_LABEL)))
     }
+}
 
+impl ReadHooks for SwarmBackups {}
+
+impl Diagnostics for SwarmBackups {
     fn problems(&self, view: &View) -> Vec<Problem> {
         Vec::from_iter(failure(view, OffsetDateTime::now_utc()).map(|why| Problem {
             level: Level::Bad,
