@@ -2,7 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::swarmkit::{Task, UpdateStatus};
+use crate::swarmkit::{ClusterSpec, Task, UpdateStatus};
+use crate::{SCHEDULE_LABEL, SCHEDULE_LABELS_LABEL, go_bool};
 
 /// Labels of the tool swarm-cronjob.
 pub const CRONJOB_ENABLE: &str = "swarm.cronjob.enable";
@@ -138,6 +139,23 @@ pub fn has_service_label(task: &Task, label: &str) -> bool {
     annotations
         .and_then(|it| it.labels.get(label))
         .is_some_and(|it| !it.is_empty())
+}
+
+/// Otherwise the labels are those of a swarm-cronjob that runs as a service, and have no effect here.
+#[must_use]
+pub fn reads_cronjob_labels(swarm: Option<&ClusterSpec>) -> bool {
+    let setting = swarm.and_then(|it| it.annotations.as_ref()?.labels.get(SCHEDULE_LABELS_LABEL));
+    setting.is_some_and(|it| it == "swarm-cronjob")
+}
+
+/// Whether the task belongs to a job with a schedule.
+#[must_use]
+pub fn is_scheduled(task: &Task, swarm: Option<&ClusterSpec>) -> bool {
+    let labels = task.service_annotations.as_ref().map(|it| &it.labels);
+    let is_cronjob = || go_bool::parse(labels?.get(CRONJOB_ENABLE)?);
+    task.job_iteration.is_some()
+        && (has_service_label(task, SCHEDULE_LABEL)
+            || is_cronjob() == Some(true) && reads_cronjob_labels(swarm))
 }
 
 #[cfg(test)]

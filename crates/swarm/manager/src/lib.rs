@@ -76,7 +76,6 @@ pub mod support {
     pub use crate::named::{AuthPorts, is_routed_by_domain, labels, labels_of_swarm, readers};
     pub use crate::node_change::affects_tasks;
     pub use crate::orchestrator::Hold;
-    pub use crate::orchestrator::scheduled::reads_cronjob_labels;
     pub use crate::orchestrator::service::{
         Mode, availability, is_dirty, is_down, meets_constraints,
     };

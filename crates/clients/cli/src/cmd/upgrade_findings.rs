@@ -27,7 +27,7 @@ pub(super) async fn add(context: &Context, found: &mut Vec<Value>) {
         let nodes = context.client.get("/nodes").await.ok()?;
         let nodes = nodes.as_array()?;
         let managers = nodes.iter().filter(|it| it["ManagerStatus"].is_object());
-        older_manager(&managers.cloned().collect())?;
+        older_manager(&super::typed::decode::<Vec<_>>(managers.cloned().collect()).ok()?)?;
         let lock = context
             .client
             .get(&format!("/configs/{UPGRADE_LOCK}"))

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use skep_manager::support::{ControlError, reads_cronjob_labels};
+use skep_manager::support::ControlError;
 use skep_objects::jobs::{CRONJOB_ENABLE, CRONJOB_REPLICAS, CRONJOB_SCHEDULE};
 use skep_objects::swarmkit::ServiceSpec;
 use skep_objects::swarmkit::restart_policy::RestartCondition;
@@ -52,6 +52,10 @@ impl Overlap {
             Self::Replace => "replace",
         }
     }
+}
+
+pub(crate) fn reads_cronjob_labels(view: &View) -> bool {
+    skep_objects::jobs::reads_cronjob_labels(view.the_cluster().and_then(|it| it.spec.as_ref()))
 }
 
 pub fn labels_of(spec: Option<&ServiceSpec>) -> &Labels {

@@ -1,7 +1,6 @@
 //! Shows schedules and hooks to clients: as the update status, as a history, and as problems.
 
 use prost_types::Timestamp;
-use skep_manager::support::reads_cronjob_labels;
 use skep_objects::api::encode::unix_time;
 use skep_objects::jobs::{
     HOOK_FAILED_MESSAGE, HOOK_MESSAGE, Run, RunResult, SCHEDULED_MESSAGE, ServiceRuns, Trigger,
@@ -12,6 +11,7 @@ use skep_objects::swarmkit::{Service, UpdateStatus};
 use skep_store::{StoreObject as _, TxError, View};
 
 use crate::records::{HookState, PendingSpec, ScheduleState, ServiceRecord as _};
+use crate::settings::reads_cronjob_labels;
 use crate::settings::{Schedule, labels_of};
 use crate::tasks::error_of;
 
