@@ -1,4 +1,4 @@
-//! skep: Docker Swarm, done again, as one program. Picks a role from argv; see `skep::Role`.
+//! The entry point. Picks a role from the arguments; see `skep::Role`.
 
 mod commit;
 
@@ -12,7 +12,14 @@ fn main() -> ExitCode {
         .map(|arg| arg.to_string_lossy().into_owned())
         .collect();
     let args = skep::with_help_flag(args);
-    match skep::Role::of(&args) {
+    let role = skep::Role::of(&args);
+    if matches!(
+        role,
+        skep::Role::Daemon | skep::Role::Playground | skep::Role::Cli
+    ) {
+        skep::daemon::features::declare_routes();
+    }
+    match role {
         skep::Role::Daemon => skep::daemon::main(&args[2..]),
         skep::Role::Playground => skep::playground::main(&args[2..]),
         skep::Role::DemoWeb => skep::playground::demo_main(),

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use http::HeaderMap;
+use skep_objects::api::role::Role;
 
 use crate::identity::Identity;
 use crate::keys::LinkKeys;
-use crate::roles::Role;
 use crate::team::Team;
 
 #[derive(Debug, Clone)]

@@ -2,9 +2,9 @@
 
 use http::Method;
 use serde_json::Value;
+use skep_objects::api::route::{AuditInput, RoutePolicy};
 
-use crate::audit_upgrades::upgrade_event;
-use crate::roles::engine_path;
+use crate::request_path::engine_path;
 
 /// Object kinds: the path segment, and the noun for the log.
 const KINDS: &[(&str, &str)] = &[
@@ -32,12 +32,10 @@ const VERBS: &[(&str, &str)] = &[
     ("archive", "copied files into"),
     ("exec", "ran a command in"),
     ("attach", "attached to"),
-    ("run", "ran a one-off task of"),
     ("forward", "connected to a port of"),
     ("connect", "connected a container to"),
     ("disconnect", "disconnected a container from"),
     ("rebalance", "rebalanced"),
-    ("renew", "requested renewal of"),
     ("backup", "backed up"),
     ("restore", "restored"),
     ("push", "pushed"),
@@ -70,7 +68,7 @@ const SETTINGS: &[(&str, &str)] = &[
 /// The path of the object that a request is about, to be asked for its name before it changes.
 pub(crate) fn object_path(path: &str) -> Option<String> {
     let asked = engine_path(path);
-    if asked.starts_with("system/upgrade") {
+    if asked.starts_with("system/") {
         return Some(format!("/{}", path.split_once("/engine/")?.0));
     }
     let mut parts = asked.split('/');
@@ -84,6 +82,7 @@ pub(crate) fn object_path(path: &str) -> Option<String> {
 
 /// Describes a request in the past tense. `before` is the object before the change, `body` the request body.
 pub(crate) fn describe(
+    policy: Option<&RoutePolicy>,
     method: &Method,
     path: &str,
     query: &str,
@@ -91,11 +90,15 @@ pub(crate) fn describe(
     body: &Value,
 ) -> String {
     let asked = engine_path(path);
-    if let Some(what) = upgrade_event(method, asked, |name| parameter(query, name)) {
-        let node: Vec<&str> = path.split('/').skip(1).take(1).collect();
-        return match asked == path {
-            true => what,
-            false => format!("{what} on the node {}", name_of(before, &node)),
+    if let Some(text) = policy.and_then(|it| it.audit) {
+        let is_about_node = asked.starts_with("system/");
+        let id = if is_about_node { path } else { asked }.split('/').nth(1);
+        let name = &name_of(before, id.as_slice());
+        let query = &Vec::from_iter(url::form_urlencoded::parse(query.as_bytes()).into_owned());
+        let what = text(&AuditInput { name, query, body });
+        return match is_about_node && asked != path {
+            true => format!("{what} on the node {name}"),
+            false => what,
         };
     }
     let parts: Vec<&str> = asked.split('/').collect();
@@ -117,23 +120,12 @@ pub(crate) fn describe(
             format!("created the {noun} {name}").trim_end().to_owned()
         }
         ["prune"] => format!("pruned unused {noun}s"),
-        ["import"] => format!("imported {noun}s"),
         [name @ .., "archive"] if method == Method::GET => {
             format!("copied files from the {noun} {}", name_of(before, name))
         }
         ["load"] => "loaded images".to_owned(),
         [id, "update"] if *kind == "services" => {
             service_change(&name_of(before, &[id]), &before["Spec"], body, query)
-        }
-        [id, "move"] => {
-            let node = body["Node"].as_str().unwrap_or_default();
-            let with = if body["NoCopy"] == true {
-                "without"
-            } else {
-                "with"
-            };
-            let name = name_of(before, &[id]);
-            format!("moved the {noun} {name} to the node {node}, {with} its data")
         }
         [id, "update"] if *kind == "nodes" => node_change(&name_of(before, &[id]), before, body),
         [name @ .., verb] => match VERBS.iter().find(|(known, _)| known == verb) {
@@ -145,11 +137,11 @@ pub(crate) fn describe(
 }
 
 /// Describes a request that the user's role does not allow.
-pub(crate) fn denied(method: &Method, path: &str) -> String {
+pub(crate) fn denied(policy: Option<&RoutePolicy>, method: &Method, path: &str) -> String {
+    let own = policy.map_or("", |it| it.operation);
     let operation = match engine_path(path).split('/').collect::<Vec<_>>()[..] {
-        ["system", "upgrade", ..] => "swarm upgrade".to_owned(),
+        [_, name, ..] if !own.is_empty() => own.replace("{}", name),
         ["services", name, "forward"] => format!("port forwarding to {name}"),
-        ["services", name, "run"] => format!("a one-off task of {name}"),
         ["containers", name, "exec"] => format!("a command in {name}"),
         ["containers", name, "archive"] => format!("copying files of {name}"),
         _ => return format!("{method} {path}"),
@@ -274,7 +266,25 @@ mod tests {
 
     fn said(method: Method, target: &str, before: &Value, body: &Value) -> String {
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
-        describe(&method, path, query, before, body)
+        describe(None, &method, path, query, before, body)
+    }
+
+    fn by_feature(path: &str, before: &Value) -> String {
+        let policy = RoutePolicy {
+            name: "",
+            role: skep_objects::api::role::Role::Admin,
+            audit: Some(|it| format!("did {} with {}", it.get("digest"), it.name)),
+            audits_body: false,
+            operation: "",
+        };
+        describe(
+            Some(&policy),
+            &Method::POST,
+            path,
+            "digest=%34c",
+            before,
+            &Value::Null,
+        )
     }
 
     #[test]
@@ -314,11 +324,6 @@ mod tests {
                 "created the service new",
             ),
             (
-                "services/x/move",
-                json!({"Node": "b", "NoCopy": true}),
-                "moved the service site to the node b, without its data",
-            ),
-            (
                 "services/x/rebalance",
                 Value::Null,
                 "rebalanced the service site",
@@ -329,11 +334,6 @@ mod tests {
                 "pulled the image a/b:1",
             ),
             ("containers/prune", Value::Null, "pruned unused containers"),
-            (
-                "certificates/import",
-                json!({"Data": "key"}),
-                "imported certificates",
-            ),
             ("swarm/init", Value::Null, "created a swarm"),
             ("somewhere/new", Value::Null, "requested POST somewhere/new"),
         ] {
@@ -358,13 +358,8 @@ mod tests {
             "removed the image a/b:1"
         );
         assert_eq!(
-            said(
-                Method::POST,
-                "services/gone/run",
-                &Value::Null,
-                &Value::Null
-            ),
-            "ran a one-off task of the service gone"
+            by_feature("services/gone/run", &Value::Null),
+            "did 4c with gone"
         );
     }
 
@@ -379,15 +374,7 @@ mod tests {
         assert_eq!(object_path("nodes/n/update").as_deref(), Some("/nodes/n"));
         let install = "nodes/n/engine/system/upgrade/install";
         assert_eq!(object_path(install).as_deref(), Some("/nodes/n"));
-        assert_eq!(
-            said(
-                Method::POST,
-                &format!("{install}?digest=4c"),
-                &node,
-                &Value::Null
-            ),
-            "started an upgrade to the program 4c on the node h1"
-        );
+        assert_eq!(by_feature(install, &node), "did 4c with h1 on the node h1");
         assert_eq!(object_path("volumes/v"), None);
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use http::HeaderMap;
 use skep_client::Client;
+use skep_objects::api::role::Role;
 
 use crate::access::Access;
 use crate::audit::Audit;
@@ -14,7 +15,6 @@ use crate::identity::Identity;
 use crate::keys::LinkKeys;
 use crate::login::Login;
 use crate::newest_images::NewestImages;
-use crate::roles::Role;
 use crate::stack::CallerConfig;
 use crate::team::Team;
 

@@ -1,11 +1,14 @@
-//! The routes of the Engine API, and the role that each needs. A route that is not listed is refused for every role.
+//! The routes of the Engine API, and the role that each needs. Features declare their own. Any other route is refused.
 //!
-//! The notation is that of [`RequestPath::matches`]. Names of images, plugins and links have slashes, so they are `**`.
+//! The notation is that of [`skep_objects::api::route::capture`]. Names of images, plugins and links have slashes, so they are `**`.
+
+use std::sync::OnceLock;
 
 use http::Method;
+use skep_objects::api::role::Role;
+use skep_objects::api::route::RoutePolicy;
 
 use crate::request_path::RequestPath;
-use crate::roles::Role;
 
 /// It changes nothing, and is a POST only because it has a body.
 pub(crate) const PLAN: &str = "POST services/plan";
@@ -25,16 +28,8 @@ const VIEWER: &[&str] = &[
     "GET nodes/*",
     "GET services",
     "GET services/*",
-    "GET services/*/data",
     "GET services/*/logs",
-    "GET services/*/names",
-    "GET services/*/runs",
     PLAN,
-    "GET routes",
-    "GET routes/traffic",
-    "GET certificates",
-    "GET certificates/ca",
-    "GET certificates/*",
     "GET tasks",
     "GET tasks/*",
     "GET tasks/*/logs",
@@ -58,22 +53,12 @@ const VIEWER: &[&str] = &[
 ];
 
 const OPERATOR: &[&str] = &[
-    // The manager connects to the registry that the name has.
-    "GET distribution/**/json",
     "POST services/create",
     "POST services/*/update",
-    "POST services/*/check-image",
-    "POST services/*/move",
     "POST services/*/rebalance",
-    "POST services/*/run",
-    "POST services/*/attach",
-    "POST services/*/heartbeat",
     "GET services/*/forward",
     "POST services/*/forward",
     "DELETE services/*",
-    "POST certificates/import",
-    "POST certificates/*/renew",
-    "DELETE certificates/*",
     "POST containers/create",
     "POST containers/prune",
     "DELETE containers/**",
@@ -113,7 +98,6 @@ const OPERATOR: &[&str] = &[
     "DELETE networks/*",
     "POST volumes/create",
     "POST volumes/prune",
-    "POST volumes/promote",
     "POST volumes/*/backup",
     "POST volumes/*/restore",
     "PUT volumes/*",
@@ -131,18 +115,7 @@ const OPERATOR: &[&str] = &[
 const ADMINISTRATOR: &[&str] = &[
     "POST auth",
     "GET system/audit",
-    "GET swarm/attached-jobs",
     "POST system/dump",
-    "GET system/upgrade",
-    "DELETE system/upgrade",
-    "DELETE system/upgrade/result",
-    "POST system/upgrade/failure",
-    "POST system/upgrade/step",
-    "PUT system/upgrade/file",
-    "POST system/upgrade/send",
-    "POST system/upgrade/stage",
-    "POST system/upgrade/install",
-    "POST system/upgrade/confirm",
     "GET swarm",
     "GET swarm/firewall",
     "GET swarm/unlockkey",
@@ -193,6 +166,17 @@ const FORBIDDEN: &[&str] = &[
 /// Leads to the engine of another node. The route behind it decides.
 pub(crate) const OTHER_NODE: &str = "* nodes/*/engine/**";
 
+static FEATURE_ROUTES: OnceLock<Vec<RoutePolicy>> = OnceLock::new();
+
+/// Adds the routes of the program's features, for all dashboards of this process.
+pub fn set_feature_routes(routes: impl Iterator<Item = RoutePolicy>) {
+    FEATURE_ROUTES.get_or_init(|| routes.collect());
+}
+
+fn feature_routes() -> impl Iterator<Item = &'static RoutePolicy> {
+    FEATURE_ROUTES.get().into_iter().flatten()
+}
+
 /// All routes with their roles, the strictest first: of two that match a path, that one counts.
 pub(crate) fn all() -> impl Iterator<Item = (&'static str, Option<Role>)> {
     let lists = [
@@ -201,9 +185,16 @@ pub(crate) fn all() -> impl Iterator<Item = (&'static str, Option<Role>)> {
         (OPERATOR, Some(Role::Operator)),
         (VIEWER, Some(Role::Viewer)),
     ];
-    let routes =
-        |(routes, role): (&'static [&str], _)| routes.iter().map(move |route| (*route, role));
-    lists.into_iter().flat_map(routes)
+    lists.into_iter().flat_map(|(routes, role)| {
+        let of_features = feature_routes()
+            .filter(move |it| Some(it.role) == role)
+            .map(|it| it.name);
+        routes
+            .iter()
+            .copied()
+            .chain(of_features)
+            .map(move |it| (it, role))
+    })
 }
 
 /// A request that some role may send to the engine.
@@ -212,6 +203,8 @@ pub(crate) struct EngineRoute {
     /// As the lists have it, such as `POST configs/*/update`.
     pub(crate) name: &'static str,
     pub(crate) role: Role,
+    /// Set for a route of a feature.
+    pub(crate) policy: Option<&'static RoutePolicy>,
 }
 
 impl EngineRoute {
@@ -219,7 +212,12 @@ impl EngineRoute {
         let is_remote = path.matches(method, OTHER_NODE);
         let path = path.skip(if is_remote { 3 } else { 0 });
         let (name, role) = all().find(|(route, _)| path.matches(method, route))?;
-        let mut route = Self { name, role: role? };
+        let policy = feature_routes().find(|it| it.name == name);
+        let mut route = Self {
+            name,
+            role: role?,
+            policy,
+        };
         // The other node may run a version that shows the dashboard's users among its configs.
         if is_remote && matches!(route.kind(), "configs" | "secrets") {
             route.role = Role::Admin;
@@ -237,18 +235,18 @@ impl EngineRoute {
         self.name.contains("/*")
     }
 
-    /// Whether the body is the JSON of an object to create or update, or of a move.
+    /// Whether the body is the JSON of an object to create or update, or is needed for the audit log.
     pub(crate) fn has_spec(&self) -> bool {
         let is_write = self.name.ends_with("/create") || self.name.ends_with("/update");
         (is_write && !matches!(self.kind(), "images" | "plugins"))
-            || self.name == "POST services/*/move"
+            || self.policy.is_some_and(|it| it.audits_body)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::roles::Role::{Admin, Operator, Viewer};
+    use skep_objects::api::role::Role::{Admin, Operator, Viewer};
 
     #[test]
     fn each_role_may_do_what_its_name_says() {
@@ -266,7 +264,6 @@ mod tests {
             (Method::GET, "swarm/unlockkey", Some(Admin)),
             (Method::POST, "swarm/backup", Some(Admin)),
             (Method::POST, "services/web/update", Some(Operator)),
-            (Method::POST, "services/web/move", Some(Operator)),
             (Method::POST, "services/plan", Some(Viewer)),
             (Method::POST, "services/plan/update", Some(Operator)),
             (Method::POST, "nodes/n/update", Some(Admin)),

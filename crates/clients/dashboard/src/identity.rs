@@ -1,8 +1,7 @@
 //! The identity of an authenticated user, and the credentials in request headers.
 
 use http::{HeaderMap, header};
-
-use crate::roles::Role;
+use skep_objects::api::role::Role;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Identity {

@@ -6,7 +6,7 @@
 //! - [`command`]: `skep dashboard`, the local single-user dashboard, and the commands that manage users.
 //! - [`Dashboard`]: serves connections that the caller accepts. `server` routes the requests.
 //! - [`access`]: authenticates a request, by a one-time link or as a user of a team.
-//! - [`roles`]: what a user may do. `routes` and `engine_routes` have the role of every route.
+//! - `routes` and `engine_routes` have the role of every route.
 
 pub mod access;
 mod api_keys;
@@ -14,7 +14,6 @@ mod assets;
 mod audit;
 mod audit_events;
 mod audit_page;
-mod audit_upgrades;
 mod client_address;
 pub mod command;
 mod dashboard;
@@ -38,7 +37,6 @@ mod registries;
 mod registry_auth;
 mod request_path;
 mod responses;
-pub mod roles;
 mod routes;
 mod same_site;
 mod server;
@@ -55,10 +53,10 @@ mod users_page;
 mod viewer_query;
 
 pub use audit::{AUDIT_FILE, Audit};
-pub use audit_upgrades::upgrade_event;
 pub use client_address::TrustedProxies;
 pub use command::COMMANDS;
 pub use dashboard::Dashboard;
+pub use engine_routes::set_feature_routes;
 pub use identity::Identity;
 pub use login::{Login, LoginError};
 pub use own_page::LocalDashboard;

@@ -3,11 +3,11 @@
 use std::net::IpAddr;
 
 use http::StatusCode;
+use skep_objects::api::role::Role;
 
 use crate::dashboard::Dashboard;
 use crate::identity::Identity;
 use crate::responses::Refusal;
-use crate::roles::Role;
 
 pub(crate) struct PageRequest {
     pub(crate) dashboard: Dashboard,

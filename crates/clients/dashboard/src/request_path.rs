@@ -54,20 +54,9 @@ impl RequestPath {
         self
     }
 
-    /// Whether this is a route such as `GET images/**/json`. `*` is any method or any one segment. `**` is one or
-    /// more segments, and a route has it once at most.
+    /// Whether this is a route such as `GET images/**/json`.
     pub(crate) fn matches(&self, method: &Method, route: &str) -> bool {
-        let (wanted, pattern) = route.split_once(' ').unwrap_or_default();
-        let mut segments = self.0.iter();
-        let extra = self.0.len().saturating_sub(pattern.split('/').count());
-        let fits = |part: &str| match part {
-            "**" => segments.nth(extra).is_some(),
-            "*" => segments.next().is_some(),
-            word => segments.next().is_some_and(|segment| segment == word),
-        };
-        (wanted == "*" || wanted == method)
-            && pattern.split('/').all(fits)
-            && segments.next().is_none()
+        skep_objects::api::route::capture(route, method.as_str(), &self.0).is_some()
     }
 }
 
@@ -82,6 +71,14 @@ impl fmt::Display for RequestPath {
     }
 }
 
+/// A canonical path without the prefix that leads to the engine of another node.
+pub(crate) fn engine_path(path: &str) -> &str {
+    let Some(rest) = path.strip_prefix("nodes/") else {
+        return path;
+    };
+    rest.split_once("/engine/").map_or(path, |(_, path)| path)
+}
+
 #[cfg(test)]
 mod tests {
     use rand::SeedableRng as _;
@@ -89,6 +86,19 @@ mod tests {
     use rand::seq::IndexedRandom as _;
 
     use super::*;
+
+    #[test]
+    fn a_node_is_asked_with_the_rights_of_its_engine() {
+        assert_eq!(
+            engine_path("nodes/n1/engine/containers/json"),
+            "containers/json"
+        );
+        assert_eq!(engine_path("nodes/n1"), "nodes/n1");
+        assert_eq!(
+            engine_path("services/nodes/engine/x"),
+            "services/nodes/engine/x"
+        );
+    }
 
     #[test]
     fn a_path_is_decoded_once() {

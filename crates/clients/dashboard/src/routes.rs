@@ -8,6 +8,7 @@ use http::request::Parts;
 use http::{Method, Request, StatusCode, header};
 use serde_json::{Value, json};
 use skep_client::CliError;
+use skep_objects::api::role::Role;
 
 use crate::dashboard::{Session, State};
 use crate::engine_routes::{self, EngineRoute};
@@ -15,9 +16,8 @@ use crate::newest_images::is_used;
 use crate::overview::overview;
 use crate::page_request::PageRequest;
 use crate::registries::{self, is_credentials, is_credentials_spec};
-use crate::request_path::RequestPath;
+use crate::request_path::{RequestPath, engine_path};
 use crate::responses::{Refusal, body, data};
-use crate::roles::{Role, engine_path};
 use crate::stack::{self, StackRequest};
 use crate::users::{is_own, is_own_spec};
 use crate::{
@@ -144,7 +144,7 @@ impl PageRequest {
             .ok_or_else(|| Refusal::new(StatusCode::NOT_FOUND, "page not found"))?;
         let allowed = self.require(
             route.role,
-            &audit_events::denied(&request.method, &path.to_string()),
+            &audit_events::denied(route.policy, &request.method, &path.to_string()),
         );
         // `docker inspect NAME` asks for every kind of object, and goes on only after a 404.
         if allowed.is_err() && route.name == "GET plugins/**/json" {
@@ -188,11 +188,13 @@ impl PageRequest {
             return Ok(json_answer(answer));
         }
         let is_config = route.kind() == "configs";
-        let is_audited = (is_change(&method)
-            && !["POST services/*/heartbeat", crate::engine_routes::PLAN].contains(&route.name))
-            || route.name == "GET containers/**/archive";
+        let is_audited = match route.policy {
+            Some(policy) => policy.audit.is_some(),
+            None if is_change(&method) => route.name != engine_routes::PLAN,
+            None => route.name == "GET containers/**/archive",
+        };
         let object = audit_events::object_path(path);
-        // The object of an upgrade is its node.
+        // The object of a route below `system` is its node.
         let has_object = route.has_object() || route.kind() == "system";
         let object = object.filter(|_| has_object && (is_audited || is_config));
         let before = match object {
@@ -218,7 +220,8 @@ impl PageRequest {
         let session = self.session(&parts, Some(route.role));
         let (request, sent) = self.inspect_spec(&route, parts, content).await?;
         let query = target.split_once('?').map_or("", |(_, query)| query);
-        let audit_event = audit_events::describe(&method, path, query, &before, &sent);
+        let audit_event =
+            audit_events::describe(route.policy, &method, path, query, &before, &sent);
         let response = match method == Method::POST
             && request
                 .headers()

@@ -14,12 +14,12 @@ use skep_cli::StackText;
 use skep_client::{CliError, Client, filters, url};
 use skep_objects::DASHBOARD_STACK_LABEL as STACK_FILE_LABEL;
 use skep_objects::DASHBOARD_VARIABLES_LABEL as VARIABLES_LABEL;
+use skep_objects::api::role::Role;
 use skep_objects::explain;
 use tokio::sync::mpsc::unbounded_channel;
 
 use crate::registries::{self, is_credentials_spec};
 use crate::responses;
-use crate::roles::Role;
 use crate::users::is_own_spec;
 
 #[derive(Debug, Deserialize)]

@@ -200,7 +200,7 @@ fn signed(claim: &str, user: &User) -> Vec<u8> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::roles::Role;
+    use skep_objects::api::role::Role;
 
     #[tokio::test]
     async fn a_session_ends_with_its_password_and_cannot_be_forged() {

@@ -13,7 +13,7 @@ use skep_client::{CliError, Client, filters};
 pub use skep_objects::DASHBOARD_LABEL as KIND_LABEL;
 pub(crate) use skep_objects::DASHBOARD_RECORD_LABEL as RECORD_LABEL;
 
-use crate::roles::Role;
+use skep_objects::api::role::Role;
 
 /// What names of the dashboard's objects begin with.
 pub(crate) const NAME_PREFIX: &str = "skep-dashboard-";

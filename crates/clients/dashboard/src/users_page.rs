@@ -6,11 +6,11 @@ use http::{Method, Request, StatusCode};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use skep_client::CliError;
+use skep_objects::api::role::Role;
 
 use crate::access::Access;
 use crate::page_request::PageRequest;
 use crate::responses::{self, body, data};
-use crate::roles::Role;
 use crate::users::{self, User};
 use crate::{api_keys, passwords};
 

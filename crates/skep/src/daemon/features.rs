@@ -1,32 +1,59 @@
-//! Registers the features. This is the only place that lists them.
+//! Registers the features.
 
 use std::sync::Arc;
 
 use futures::FutureExt as _;
+use skep_api::{Feature, Setup};
 use skep_node::Features;
 use skep_supervisor::supervise;
 use tokio_util::sync::CancellationToken;
 
+use super::program::OwnProgram;
 use crate::http::{Api, server};
 use crate::observe::Facts;
 
+/// The features with routes. They check a spec in this order. Images come last, because resolving one may copy it.
+pub const ALL: &[&dyn Feature] = &[
+    &skep_local_data_leader::LocalDataFeature,
+    &skep_jobs::JobsFeature,
+    &skep_proxy_leader::ProxyFeature,
+    &skep_replication_leader::ReplicationFeature,
+    &skep_upgrade::UpgradeFeature,
+    &skep_distribution::ImagesFeature,
+];
+
+/// Lets the dashboards of this process authorise and audit the features' routes.
+pub fn declare_routes() {
+    let routes = ALL.iter().flat_map(|it| it.routes());
+    skep_dashboard::set_feature_routes(routes.map(|it| it.policy));
+}
+
+/// Registers [`ALL`], and the other services of the leader.
+pub fn register(facts: &Arc<Facts>) -> (Setup, Arc<OwnProgram>) {
+    let program = Arc::new(OwnProgram {
+        facts: facts.clone(),
+        api: Default::default(),
+    });
+    let config = facts.config();
+    let (root, proxies) = (
+        config.engine.data_root.clone(),
+        config.engine.registries.proxies.clone(),
+    );
+    let mut setup = Setup::new(root, facts.supervisor.clone(), program.clone());
+    ALL.iter().for_each(|it| it.register(&mut setup));
+    setup.add_leader(skep_csi_leader::CsiLeader);
+    setup.add_leader(skep_alerts::Alerts(Box::new(move || proxies.rule())));
+    setup.add_leader(super::dashboard_users::DashboardUsers);
+    setup.add_leader(skep_backup_leader::VolumeBackups::default());
+    setup.add_leader(skep_backup_leader::SwarmBackups(program.clone()));
+    (setup, program)
+}
+
 /// The services that run on the leader, and those that run on every node of a swarm.
-pub fn in_swarm(facts: &Facts, jobs: Arc<super::jobs::JobsDaemon>) -> Features {
-    let proxies = facts.config().engine.registries.proxies.clone();
+pub fn in_swarm(setup: &Setup) -> Features {
     Features::new(
-        facts.supervisor.clone(),
-        vec![
-            Arc::new(skep_local_data_leader::LocalDataLeader::default()),
-            Arc::new(skep_proxy_leader::ProxyLeader::default()),
-            Arc::new(skep_replication_leader::ReplicationLeader::default()),
-            Arc::new(skep_images_leader::ImagesLeader::default()),
-            Arc::new(skep_csi_leader::CsiLeader),
-            Arc::new(skep_jobs::Jobs(jobs.clone())),
-            Arc::new(skep_alerts::Alerts(Box::new(move || proxies.rule()))),
-            Arc::new(super::dashboard_users::DashboardUsers),
-            Arc::new(skep_backup_leader::VolumeBackups::default()),
-            Arc::new(skep_backup_leader::SwarmBackups(jobs)),
-        ],
+        setup.supervisor.clone(),
+        setup.leader.clone(),
         vec![
             ("volume replication", skep_replication_node::start),
             ("local volumes", skep_local_data_node::start),
@@ -51,4 +78,54 @@ pub fn spawn(api: &Arc<Api>, stop: &CancellationToken) -> tokio::task::JoinHandl
         supervise(&status, &stop_images, run).await;
     }));
     api.backups.spawn(stop.clone())
+}
+
+#[cfg(test)]
+mod tests {
+    use skep_api::Role::{Admin, Operator, Viewer};
+    use skep_objects::api::route::{AuditInput, RoutePolicy};
+
+    fn policies() -> impl Iterator<Item = RoutePolicy> {
+        super::ALL
+            .iter()
+            .flat_map(|it| it.routes())
+            .map(|it| it.policy)
+    }
+
+    #[test]
+    fn viewers_only_read_and_every_change_is_audited() {
+        for RoutePolicy {
+            name, role, audit, ..
+        } in policies()
+        {
+            let expected = match Vec::from_iter(name.split([' ', '/']))[..] {
+                [_, "system" | "swarm", ..] => Admin,
+                ["GET", kind, ..] if kind != "distribution" => Viewer,
+                _ => Operator,
+            };
+            let changes = !name.starts_with("GET ") && !name.ends_with("/heartbeat");
+            assert_eq!((role, audit.is_some()), (expected, changes), "{name}");
+        }
+    }
+
+    #[test]
+    fn requests_are_described_in_plain_words() {
+        let input = AuditInput {
+            name: "site",
+            query: &[("digest".into(), "4c".into())],
+            body: &serde_json::json!({"Node": "b", "NoCopy": true, "Data": "key"}),
+        };
+        for (verb, expected) in [
+            (
+                "/move",
+                "moved the service site to the node b, without its data",
+            ),
+            ("/import", "imported certificates"),
+            ("/run", "ran a one-off task of the service site"),
+            ("/install", "started an upgrade to the program 4c"),
+        ] {
+            let policy = policies().find(|it| it.name.ends_with(verb)).unwrap();
+            assert_eq!(policy.audit.unwrap()(&input), expected);
+        }
+    }
 }

@@ -8,14 +8,14 @@ pub mod builder;
 mod dashboard;
 mod dashboard_users;
 mod docker_paths;
-mod features;
+pub mod features;
 mod heap;
 mod https;
-mod jobs;
 pub mod listener;
 mod lock;
 mod notify;
 mod plain;
+mod program;
 mod registry;
 mod remap;
 mod serve;
@@ -214,21 +214,21 @@ async fn daemon(
     engine.remount_sockets(sockets.collect()).await;
     let facts = Arc::new(Facts::gather(&config));
     let local_engine = LocalEngine::new(&config.engine.data_root);
-    let jobs = jobs::JobsDaemon::new(config.engine.data_root.clone());
+    let (setup, program) = features::register(&facts);
     let assembly = Assembly {
         state_dir: config.engine.data_root.join("swarm"),
         default_advertise_addr: config.swarm_default_advertise_addr.clone(),
         prefer_local_images: config.prefer_local_images,
         extras: config.service_extras.clone(),
         engine: local_engine.clone(),
-        features: features::in_swarm(&facts, jobs.clone()),
+        features: features::in_swarm(&setup),
     };
     let swarm = log_phase("swarm node", assembly.open(&engine)).await;
     let build = log_phase("build cache", builder::open(&engine, &facts)).await?;
-    let api = Api::new(engine.clone(), swarm.clone(), facts.clone(), build);
-    let api = Arc::new(api);
+    let parts = setup.finish(engine.clone(), swarm.clone());
+    let api = Arc::new(Api::new(parts, features::ALL, facts.clone(), build));
 
-    connect_parts(&api, &local_engine, &jobs);
+    connect_parts(&api, &local_engine, &program);
     let stop = api.stopping.clone();
     docker_paths::spawn(docker_paths, &api, &stop);
     let dashboard = dashboard::spawn(&config, &api, &swarm, stop.clone());
@@ -284,13 +284,13 @@ async fn daemon(
 }
 
 /// Gives the parts that were opened before the API what they need of it.
-fn connect_parts(api: &Arc<Api>, local_engine: &LocalEngine, jobs: &jobs::JobsDaemon) {
+fn connect_parts(api: &Arc<Api>, local_engine: &LocalEngine, program: &program::OwnProgram) {
     let member = api.swarm.clone();
     let identity = move || https::shown_to_registries(&member);
     api.images().set_swarm(SwarmMember::new(identity));
     let inside = api.clone();
     local_engine.set_dial(move || server::dial(inside.clone()));
-    jobs.set_api(api);
+    program.api.get_or_init(|| Arc::downgrade(api));
 }
 
 /// Runs a part of the daemon's start. The log shows which one is under way, and how long each took.

@@ -10,6 +10,7 @@ use http::Request;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use skep_api::upload::Upload;
 use skep_dashboard::{ApiAuth, Team};
 use skep_distribution::{RegistryEndpoint, RegistryReplicas, SwarmTags};
 use skep_node::SwarmNode;
@@ -18,7 +19,6 @@ use tokio_util::sync::CancellationToken;
 
 use super::https::{self, Io, Security};
 use super::tls::TlsError;
-use crate::http::upload::Upload;
 use crate::http::{Api, server};
 use crate::settings::config::{Config, OwnRegistryConfig};
 

@@ -8,13 +8,13 @@ use skep_backup::{SwarmHistory, Target};
 use skep_backup_leader::{Daemon, Repository, Stored};
 use skep_restic::Credentials;
 
-use super::jobs::JobsDaemon;
+use super::program::OwnProgram;
 use crate::http::Api;
 
 const START_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 #[async_trait]
-impl Daemon for JobsDaemon {
+impl Daemon for OwnProgram {
     async fn back_up(&self, to: &Repository) -> Result<Stored, String> {
         let (api, key) = (started(self).await, skep_rpc::Kek::generate().to_string());
         let (file, _) = api.swarm.backup(&key).await.map_err(|it| it.to_string())?;
@@ -39,7 +39,7 @@ impl Daemon for JobsDaemon {
 }
 
 /// A single manager leads before its daemon has started. The leader limits the wait.
-async fn started(daemon: &JobsDaemon) -> Arc<Api> {
+async fn started(daemon: &OwnProgram) -> Arc<Api> {
     loop {
         if let Some(api) = daemon.api().filter(|it| it.swarm.view().is_ok()) {
             return api;

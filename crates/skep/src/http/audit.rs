@@ -1,18 +1,18 @@
 //! Writes operations of the daemon's own clients to the audit log. The dashboard records those of its users.
 
 use std::path::Path;
-use std::sync::{Arc, OnceLock};
 
 use http::{Request, StatusCode};
+use skep_api::call::AuditText;
 use skep_dashboard::{AUDIT_FILE, Audit};
 
 use super::socket::ClientSocket;
 
 /// The entry of one request. It is written if the request's handler has described it.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub struct Entry {
     client: ClientSocket,
-    what: Arc<OnceLock<String>>,
+    what: AuditText,
 }
 
 impl Entry {
@@ -21,27 +21,20 @@ impl Entry {
         let client = request.extensions().get::<ClientSocket>()?.clone();
         let entry = Self {
             client,
-            what: Arc::default(),
+            what: AuditText::default(),
         };
-        request.extensions_mut().insert(entry.clone());
+        request.extensions_mut().insert(entry.what.clone());
         Some(entry)
     }
 
     pub async fn write(self, data_root: &Path, status: StatusCode) {
-        if let Some(what) = self.what.get() {
+        if let Some(what) = self.what.0.get() {
             let result = match status.is_client_error() || status.is_server_error() {
                 true => format!("failed: {status}"),
                 false => "done".to_owned(),
             };
             record(data_root, self.client.identity(), what.clone(), result).await;
         }
-    }
-}
-
-/// `what` is in the past tense. It has no commands or values, which may be secret.
-pub fn describe<B>(request: &Request<B>, what: String) {
-    if let Some(entry) = request.extensions().get::<Entry>() {
-        entry.what.get_or_init(|| what);
     }
 }
 

@@ -6,12 +6,12 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use skep_backup::{BackupFailure, RestoreRequest, Target};
 use skep_image::Progress;
+use skep_replication_leader::volume_nodes::{self, Search};
 use skep_restic::{Choice, Credentials, Subset};
 use tokio_util::sync::CancellationToken;
 
 use super::call::{self, Call, Response};
 use super::cluster::engines;
-use super::cluster::volume_nodes::{self, Search};
 use super::error::{ApiError, Result};
 use super::images::Operation;
 
@@ -25,7 +25,7 @@ const FORWARDED_HEADER: &str = "x-skep-forwarded";
 async fn node_for(call: &Call, volume: &str, search: Search) -> Result<Option<String>> {
     match call.query.get("node") {
         _ if !call.header(FORWARDED_HEADER).is_empty() => Ok(None),
-        "" => volume_nodes::find(call, volume, search).await,
+        "" => volume_nodes::find(&call.api, volume, search).await,
         node => Ok(Some(node.to_owned())),
     }
 }

@@ -1,8 +1,7 @@
 //! The Docker Engine API over HTTP.
 //!
-//! A request's version comes off its path, then [`route`] picks a file by the first word and that
-//! file matches method and path. Handlers only translate: JSON to the engine's or the managers'
-//! types and back. Every refusal is an [`error::ApiError`]; its status is decided in `error.rs`.
+//! A request's version comes off its path, then [`route`] picks a feature's route, or a file by the first segment. That
+//! file matches method and path. Every refusal is an [`ApiError`].
 
 pub mod audit;
 mod authorization;
@@ -11,21 +10,14 @@ mod backups;
 pub mod build;
 pub mod call;
 pub mod cluster;
-pub mod error;
 mod frames;
 mod images;
-mod job_clients;
-mod last_lookup;
 mod legacy;
 mod port_forward;
-pub mod query;
 pub mod server;
 pub mod socket;
 pub mod system;
 mod targets;
-pub mod tunnel;
-mod upgrade;
-pub mod upload;
 pub mod version;
 
 mod attach;
@@ -49,21 +41,21 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use http::{Method, Request, StatusCode, header::HeaderValue};
+use skep_api::ApiError;
+use skep_api::{Daemon, Feature, Route, error, query, tunnel, upload};
 use skep_backup::Backups;
-use skep_node::SwarmNode;
+use skep_objects::api::route::capture;
 use tracing::{Instrument as _, field};
 
 use crate::observe::{Facts, UsageHistory};
 use crate::settings::ApiVersion;
 use call::{Call, Response};
-use error::ApiError;
 
 #[derive(Debug)]
 pub struct Api {
-    /// This host's containers, images, volumes and networks.
-    pub engine: skep_engine::Engine,
-    /// This node as a member of a swarm.
-    pub swarm: SwarmNode,
+    /// The parts that features use too. `Api` dereferences to it.
+    pub daemon: Arc<Daemon>,
+    features: &'static [&'static dyn Feature],
     /// What does not change while the daemon runs.
     pub facts: Arc<Facts>,
     /// What was used in the last hour.
@@ -75,10 +67,14 @@ pub struct Api {
     pub registry: skep_registry::Registry,
     /// What other nodes keep here that was pushed to their registries.
     pub copies: skep_registry::Registry,
-    pub upgrader: skep_upgrade::Upgrader,
-    job_clients: parking_lot::Mutex<job_clients::JobClients>,
-    /// Cancelled when the daemon begins to shut down.
-    pub stopping: tokio_util::sync::CancellationToken,
+}
+
+impl std::ops::Deref for Api {
+    type Target = Daemon;
+
+    fn deref(&self) -> &Daemon {
+        &self.daemon
+    }
 }
 
 /// Answers one request. Whatever is logged meanwhile has the request's span.
@@ -188,17 +184,25 @@ async fn route(call: Call, path: &str) -> error::Result<Response> {
         .map(|segment| query::percent_decode(segment, false))
         .collect();
     let path: Vec<&str> = decoded.iter().map(String::as_str).collect();
+    if let Some((route, name)) = call.api.feature_route(&call.method(), &path) {
+        // Routes about this node itself must work before it has reached its swarm.
+        if !matches!(path[..], ["swarm" | "system" | "distribution", ..]) {
+            call.api.swarm.settled().await;
+        }
+        let daemon = call.api.daemon.clone();
+        return (route.handler)(call.with(daemon), &name).await;
+    }
     match path.first().copied().unwrap_or_default() {
         "containers" | "commit" => containers::route(call, &path).await,
         "exec" => exec::route(call, &path).await,
         "backups" => backups::route(call, &path).await,
         "volumes" => volumes::route(call, &path).await,
         "networks" => networks::route(call, &path).await,
-        "images" | "distribution" => images::route(call, &path).await,
-        "swarm" | "nodes" | "services" | "tasks" | "secrets" | "configs" | "dashboard"
-        | "certificates" | "routes" => cluster::route(call, &path).await,
+        "images" => images::route(call, &path).await,
+        "swarm" | "nodes" | "services" | "tasks" | "secrets" | "configs" | "dashboard" => {
+            cluster::route(call, &path).await
+        }
         "events" => events::route(call, &path).await,
-        "system" if path.get(1) == Some(&"upgrade") => upgrade::route(call, &path).await,
         "_ping" | "version" | "info" | "system" | "auth" => system::route(call, &path).await,
         "build" | "session" | "grpc" => build::route(call, &path).await,
         "csi" => csi::route(call, &path).await,
@@ -210,18 +214,15 @@ async fn route(call: Call, path: &str) -> error::Result<Response> {
 impl Api {
     /// The API of these parts.
     pub fn new(
-        engine: skep_engine::Engine,
-        swarm: SwarmNode,
+        daemon: Daemon,
+        features: &'static [&'static dyn Feature],
         facts: Arc<Facts>,
         build: skep_build::buildkit::BuildKit,
     ) -> Self {
+        let (engine, swarm) = (&daemon.engine, &daemon.swarm);
         Self {
             registry: skep_registry::Registry::new(engine.images().clone()),
             copies: skep_registry::Registry::of_copies(engine.images().clone()),
-            upgrader: skep_upgrade::Upgrader::new(
-                &engine.config().data_root,
-                facts.supervisor.clone(),
-            ),
             backups: Backups::new(
                 engine.clone(),
                 Arc::new(backup_host::BackupHost {
@@ -231,23 +232,18 @@ impl Api {
                 }),
                 facts.supervisor.register("volume backups"),
             ),
-            engine,
-            swarm,
+            daemon: Arc::new(daemon),
+            features,
             facts,
             usage_history: UsageHistory::default(),
-            job_clients: parking_lot::Mutex::default(),
-            stopping: tokio_util::sync::CancellationToken::new(),
             build,
         }
     }
 
-    /// The control API, or why this node has none.
-    pub fn manager(&self) -> error::Result<cluster::Manager> {
-        Ok(self.swarm.control()?)
-    }
-
-    pub fn images(&self) -> &skep_image::Images {
-        self.engine.images()
+    /// Also returns what the route's wildcard has matched.
+    fn feature_route(&self, method: &Method, path: &[&str]) -> Option<(&'static Route, String)> {
+        let mut routes = self.features.iter().flat_map(|it| it.routes());
+        routes.find_map(|it| Some((it, capture(it.policy.name, method.as_str(), path)?)))
     }
 
     async fn count_images(&self) -> usize {

@@ -8,7 +8,7 @@ use tokio_util::io::SyncIoBridge;
 
 use super::call::{self, Call, Response};
 use super::error::{ApiError, Result};
-use super::images::{Operation, auth, pull_auth};
+use super::images::Operation;
 
 /// Picks the handler. Names of plugins contain slashes, so the verb is the last word.
 pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
@@ -43,7 +43,7 @@ pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
         }
         ("POST", ["plugins", name @ .., "upgrade"]) => upgrade(call, name.join("/")).await,
         ("POST", ["plugins", name @ .., "push"]) => {
-            let (name, auth, plugins) = (name.join("/"), auth(&call), plugins.clone());
+            let (name, auth, plugins) = (name.join("/"), call.registry_auth(), plugins.clone());
             // Before the answer begins, so that it has a status of its own.
             plugins.inspect(&name)?;
             let push = |progress| async move { plugins.push(&name, &auth, &progress).await };
@@ -60,7 +60,9 @@ pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
 
 async fn privileges(call: &Call) -> Result<Response> {
     let remote = Reference::parse(call.query.get("remote"))?.or_latest();
-    let auth = pull_auth(call, &remote.to_string());
+    let auth = call
+        .api
+        .pull_auth(call.registry_auth(), &remote.to_string());
     let plugins = call.api.engine.managed_plugins();
     let asked = plugins.privileges(&remote, &auth).await?;
     // Docker's list without entries is null.
@@ -72,7 +74,9 @@ async fn request(call: &mut Call) -> Result<PluginRequest> {
     let privileges: Option<Vec<PluginPrivilege>> = call.json_or_default().await?;
     let remote = Reference::parse(call.query.get("remote"))?.or_latest();
     Ok(PluginRequest {
-        auth: pull_auth(call, &remote.to_string()),
+        auth: call
+            .api
+            .pull_auth(call.registry_auth(), &remote.to_string()),
         remote,
         privileges: privileges.unwrap_or_default(),
         env: Vec::new(),

@@ -38,7 +38,7 @@ pub async fn connection<I>(
         Ok(None) | Err(_) => return,
     };
     let half_close = io.hijacks();
-    let last_lookup = super::last_lookup::LastLookup::default();
+    let last_lookup = skep_distribution::LastLookup::default();
     let service = service_fn(move |mut request: Request<Incoming>| {
         let api = api.clone();
         request.extensions_mut().insert(last_lookup.clone());

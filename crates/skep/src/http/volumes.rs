@@ -29,7 +29,6 @@ pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
             };
             label_warnings::created(&created, label_warnings)
         }
-        ("POST", ["volumes", "promote"]) => cluster::volume_promotion::promote(call).await,
         ("POST", ["volumes", "prune"]) => {
             let mut filters = call.query.filters()?;
             // Clients below 1.42 mean every unused volume, not only anonymous ones.
@@ -68,7 +67,7 @@ pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
                 Err(error) => error.kind() != ErrorKind::NotFound,
             };
             if is_here {
-                cluster::volume_names::refuse_ambiguous_removal(&call, name)?;
+                skep_replication_leader::volume_names::refuse_ambiguous_removal(&call.api, name)?;
             }
             if is_here || !cluster::volumes::remove(&call, name, force).await? {
                 volumes.remove(name, force).await?;

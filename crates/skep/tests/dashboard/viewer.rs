@@ -161,6 +161,7 @@ fn no_response_to_a_viewer_contains_a_secret() {
     // Both a stack and a service's spec.
     let task = json!({"ContainerSpec": {"Image": planted.image, "Env": ["A=secret://password"]}});
     let body = json!({"name": "shop", "text": stack_file(&planted.image), "TaskTemplate": task});
+    skep::daemon::features::declare_routes();
     for (route, parameters) in skep_dashboard::viewer_routes() {
         let (method, pattern) = route.split_once(' ').unwrap();
         let mut responses = Vec::new();

@@ -8,6 +8,7 @@ use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
+use skep::daemon::features;
 use skep::http::{Api, server};
 use skep::observe::Facts;
 use skep::settings::{Config, flags::FlagValues};
@@ -97,8 +98,9 @@ impl TestServer {
         let facts = Arc::new(Facts::gather(&config));
         let build = skep::daemon::builder::open(&engine, &facts).await;
         let build = build.expect("a builder");
+        let daemon = features::register(&facts).0.finish(engine, swarm);
         Self {
-            api: Arc::new(Api::new(engine, swarm, facts, build)),
+            api: Arc::new(Api::new(daemon, features::ALL, facts, build)),
             _dir: dir,
         }
     }

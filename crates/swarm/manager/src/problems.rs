@@ -52,7 +52,6 @@ impl LeaderServices {
         let mut found = problems(&nodes, &services, &tasks, now());
         found.extend(self.iter().flat_map(|service| service.problems(view)));
         found.extend(address_problems::of(view, SystemTime::now()));
-        found.extend(crate::upgrade::problems(view));
         found.extend(of_leader);
         found.sort_by_key(|problem| problem.level);
         found

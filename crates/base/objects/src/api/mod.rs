@@ -19,6 +19,8 @@ pub mod network;
 pub mod node;
 mod omit;
 pub mod plugin;
+pub mod role;
+pub mod route;
 pub mod secret;
 pub mod service;
 pub mod stats;

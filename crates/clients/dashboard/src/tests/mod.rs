@@ -13,8 +13,8 @@ use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use skep_client::{Client, Dialer, Endpoint};
+use skep_objects::api::role::Role::{self, Admin, Operator, Viewer};
 
-use crate::roles::Role::{self, Admin, Operator, Viewer};
 use crate::routes::PAGE_ROUTES;
 use crate::users::{self, User};
 use crate::{Dashboard, Login, Team, TrustedProxies, api_keys, engine_routes};

@@ -94,6 +94,12 @@ pub enum BackupFailure {
 
 pub type Result<T> = std::result::Result<T, BackupFailure>;
 
+impl From<BackupFailure> for skep_api::ApiError {
+    fn from(error: BackupFailure) -> Self {
+        Self::new(error.kind(), error.to_string())
+    }
+}
+
 impl BackupFailure {
     pub fn kind(&self) -> ErrorKind {
         match self {

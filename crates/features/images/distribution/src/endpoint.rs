@@ -7,9 +7,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::{Method, Request, StatusCode, header};
 use skep_async_trait::async_trait;
-use skep_dashboard::roles::Role;
 use skep_dashboard::{ApiAuth, Identity, LoginError};
 use skep_node::SwarmNode;
+use skep_objects::api::role::Role;
 use skep_objects::reference::Reference;
 use skep_registry::{Access, Action, ErrorCode, Registry, RegistryError, Response};
 

@@ -3,6 +3,7 @@
 //! **Invariants.** A run starts in the transaction that records it, so a new leader neither repeats nor loses it. A spec
 //! that waits for its hook is not the service's spec, so nothing acts on it.
 
+mod api;
 mod event_loop;
 #[doc(hidden)]
 pub mod fuzz;
@@ -16,6 +17,7 @@ mod status;
 mod step;
 mod tasks;
 
+pub use api::JobsFeature;
 pub use event_loop::Daemon;
 pub use service::Jobs;
 pub use status::runs;

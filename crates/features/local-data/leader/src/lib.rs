@@ -7,6 +7,7 @@
 //! - `problems`: starts without data, and moves that fail.
 //! - `cleanup`: removes records that are no longer needed.
 
+mod api;
 mod assignments;
 mod cleanup;
 mod problems;
@@ -14,6 +15,7 @@ mod reports;
 mod server;
 mod service;
 
+pub use api::LocalDataFeature;
 pub use service::LocalDataLeader;
 
 #[cfg(test)]

@@ -14,6 +14,7 @@
 //! - `server`: streams the state to the nodes; `closed_ports`: ports that they cannot open.
 
 mod acme;
+mod api;
 mod attempts;
 mod budget;
 mod ca;
@@ -49,10 +50,7 @@ mod unreadable;
 mod wanted;
 mod web;
 
-pub use commands::CertificateCommand;
-pub use derived::domains_in_use;
+pub use api::ProxyFeature;
 pub use expiry::metrics;
-pub use leaf::check_certificate;
-pub use older_managers::{check_protections, ignored_protections};
 pub use report::{RouteInfo, ServiceAddress, ServiceNames, routes};
 pub use service::ProxyLeader;

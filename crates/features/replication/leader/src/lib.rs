@@ -9,6 +9,7 @@
 //! - `inventory`: what nodes know better after a restore of the swarm.
 //! - `server`: sends the nodes their assignments, and receives their requests and reports.
 
+mod api;
 mod conversions;
 mod failover;
 mod inventory;
@@ -35,6 +36,7 @@ use skep_objects::swarmkit::{Task, TaskState, Volume};
 use skep_store::{Store, StoreObject as _};
 use tokio::sync::{Notify, watch};
 
+pub use self::api::{ReplicationFeature, volume_names, volume_nodes};
 pub use self::service::ReplicationLeader;
 
 /// What the leader knows of replicated volumes beside the store.

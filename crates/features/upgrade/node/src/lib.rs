@@ -3,7 +3,8 @@
 //! **Invariants.** A new program stays only if a client confirms, through that program, that the node is healthy. The
 //! rollback depends on neither version: it is a shell script, which also runs on nodes that are upgraded over SSH.
 
+mod api;
+mod problems;
 mod upgrader;
 
-pub use skep_upgrade_protocol::Status;
-pub use upgrader::{UpgradeError, Upgrader};
+pub use api::UpgradeFeature;

@@ -9,11 +9,10 @@ use parking_lot::Mutex;
 use skep_files::Durability;
 use skep_objects::ErrorKind;
 use skep_supervisor::{Degradation, ServiceState, Supervisor};
+use skep_upgrade_protocol::{DIRECTORY, MAX_FILE_BYTES, Outcome, Phase, SCRIPT, Status, digest_of};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio::process::Command;
 use tokio::sync::OnceCell;
-
-use skep_upgrade_protocol::{DIRECTORY, MAX_FILE_BYTES, Outcome, Phase, SCRIPT, Status, digest_of};
 
 const RECEIVE_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 const STEP_TIMEOUT: Duration = Duration::from_secs(5 * 60);
@@ -30,14 +29,14 @@ pub enum UpgradeError {
 
 type Result<T> = std::result::Result<T, UpgradeError>;
 
-impl UpgradeError {
-    #[must_use]
-    pub fn kind(&self) -> ErrorKind {
-        match self {
-            Self::Invalid(_) => ErrorKind::InvalidArgument,
-            Self::Busy => ErrorKind::Conflict,
-            Self::Io(_) => ErrorKind::Internal,
-        }
+impl From<UpgradeError> for skep_api::ApiError {
+    fn from(error: UpgradeError) -> Self {
+        let kind = match error {
+            UpgradeError::Invalid(_) => ErrorKind::InvalidArgument,
+            UpgradeError::Busy => ErrorKind::Conflict,
+            UpgradeError::Io(_) => ErrorKind::Internal,
+        };
+        Self::new(kind, error.to_string())
     }
 }
 

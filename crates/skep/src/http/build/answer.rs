@@ -14,7 +14,7 @@ use skep_build::classic::{self, ClassicBuild, ClassicRequest, Credentials};
 use skep_image::RegistryAuth;
 use skep_objects::api::decode;
 
-use super::options;
+use super::{failed, options};
 use crate::http::call::{self, Call, Response};
 use crate::http::error::{ApiError, Result};
 
@@ -45,7 +45,7 @@ pub async fn build(call: Call) -> Result<Response> {
     let builder = build.builder().clone();
     let mut build = ClassicBuild::spawn(builder, classic, call.into_reader());
     // A refusal before the first line has a status of its own; a later one is the last line.
-    match build.next().await? {
+    match build.next().await.map_err(failed)? {
         Some(first) => Ok(answer(
             stream::iter([line(&first)]),
             remaining_output(build),
@@ -69,7 +69,7 @@ async fn buildkit(
     };
     let archive_of = id.strip_prefix(UPLOAD_REQUEST);
     if let Some(id) = archive_of.and_then(|id| id.strip_prefix(':')) {
-        build.upload(id, call.into_reader()).await?;
+        build.upload(id, call.into_reader()).await.map_err(failed)?;
         return Ok(answer(stream::empty(), stream::empty()));
     }
     let has_body = !matches!(call.header("content-length"), "" | "0")
@@ -80,13 +80,19 @@ async fn buildkit(
                 .attributes
                 .insert("context".to_owned(), UPLOAD_REQUEST.to_owned());
             let traced = build.trace(&id, session, request).await;
-            build.upload(&id, call.into_reader()).await?;
+            build
+                .upload(&id, call.into_reader())
+                .await
+                .map_err(failed)?;
             traced
         }
         Some(session) => build.trace(&id, session, request).await,
         None => {
             let archive = call.into_reader();
-            build.trace_sent(&id, archive, credentials, request).await?
+            build
+                .trace_sent(&id, archive, credentials, request)
+                .await
+                .map_err(failed)?
         }
     };
     Ok(answer(stream::empty(), trace(traced, is_quiet)))

@@ -11,10 +11,8 @@ use skep_build::PruneOptions;
 use super::call::{self, Call, Response};
 use super::error::{ApiError, Result};
 
-impl From<skep_build::BuildError> for ApiError {
-    fn from(error: skep_build::BuildError) -> Self {
-        Self::new(error.kind(), error.to_string())
-    }
+fn failed(error: skep_build::BuildError) -> ApiError {
+    ApiError::new(error.kind(), error.to_string())
 }
 
 /// What the cache can be pruned by.
@@ -111,7 +109,8 @@ async fn prune(call: &Call) -> Result<Response> {
         keep_bytes: bytes(&["reserved-space", "keep-storage"])?,
         max_bytes: bytes(&["max-used-space"])?,
     };
-    let pruned = call.api.build.builder().prune(options).await?;
+    let pruned = call.api.build.builder().prune(options).await;
+    let pruned = pruned.map_err(failed)?;
     let ids: Vec<&str> = pruned
         .entries
         .iter()

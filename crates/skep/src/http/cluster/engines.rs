@@ -5,12 +5,13 @@ use http::{HeaderValue, Request, StatusCode, header};
 use http_body_util::BodyExt;
 use hyper_util::rt::TokioIo;
 use skep_image::RegistryAuth;
+use skep_objects::api::route::AuditInput;
 
 use super::lookup;
 use crate::http::call::{Call, Response};
 use crate::http::error::{ApiError, Result};
 use crate::http::socket::ClientSocket;
-use crate::http::{audit, server, tunnel};
+use crate::http::{server, tunnel};
 
 /// What the swarm has for the registry of an image that a node is to pull, if the client brings nothing.
 fn pull_credentials(call: &Call, path: &str) -> Option<HeaderValue> {
@@ -25,13 +26,20 @@ fn pull_credentials(call: &Call, path: &str) -> Option<HeaderValue> {
     Some(value)
 }
 
-/// What `service exec`, `service cp` and `swarm upgrade` do on another node.
+/// What `service exec`, `service cp` and routes below `system` do on another node.
 fn audit_event(call: &Call, target: &str, is_own: bool) -> Option<String> {
     let path = target.split('?').next()?;
-    let parameter = |name: &str| call.query.get(name).to_owned();
-    if let Some(what) = skep_dashboard::upgrade_event(&call.method(), path, parameter) {
+    let segments: Vec<&str> = path.split('/').collect();
+    if let Some((route, name)) = call.api.feature_route(&call.method(), &segments) {
         // This node's own route records it.
-        return (!is_own).then_some(what);
+        let text = route
+            .policy
+            .audit
+            .filter(|_| !is_own && path.starts_with("system/"))?;
+        return Some(text(&AuditInput {
+            name: &name,
+            ..call.query.audit_input()
+        }));
     }
     let (object, verb) = path.rsplit_once('/')?;
     let done = match (call.method().as_str(), verb) {
@@ -65,7 +73,7 @@ pub async fn forward(call: Call, node: &str, rest: &str) -> Result<Response> {
         .map_or(&node.id, |it| &it.hostname);
     let is_own = call.api.swarm.node_id().as_ref() == Some(&node.id);
     if let Some(what) = audit_event(&call, rest, is_own) {
-        audit::describe(&call.request, format!("{what} on the node {name}"));
+        call.audit(format!("{what} on the node {name}"));
     }
     let io = match is_own {
         true => {

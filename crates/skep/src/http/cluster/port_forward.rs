@@ -26,10 +26,10 @@ pub async fn to_service(call: Call, id: &str) -> Result<Response> {
     static TURN: AtomicUsize = AtomicUsize::new(0);
     let port = port_forward::port_of(&call)?;
     let service = lookup::service(&call.api.manager()?, id).await?;
-    audit::describe(
-        &call.request,
-        format!("connected to port {port} of the service {}", service.name()),
-    );
+    call.audit(format!(
+        "connected to port {port} of the service {}",
+        service.name()
+    ));
     let targets: Vec<_> = call
         .api
         .swarm

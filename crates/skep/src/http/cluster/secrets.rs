@@ -2,6 +2,7 @@
 
 use http::StatusCode;
 use skep_objects::api::secret::{IdResponse, SecretSpec};
+use skep_objects::convert::secret;
 use skep_objects::labels::Kind;
 use skep_objects::swarmkit as proto;
 
@@ -9,7 +10,6 @@ use super::{ask, filters, lookup};
 use crate::http::call::{self, Call, Response};
 use crate::http::error::{ApiError, Result};
 use crate::http::label_warnings;
-use skep_objects::convert::secret;
 
 pub async fn route(call: Call, path: &[&str]) -> Result<Response> {
     match (call.method().as_str(), path) {
@@ -36,13 +36,11 @@ async fn create(mut call: Call) -> Result<Response> {
     let spec: SecretSpec = call.json().await?;
     let label_warnings = label_warnings::of(Kind::Secret, &spec);
     let manager = call.api.manager()?;
-    let request = proto::CreateSecretRequest {
-        spec: Some(secret::to_secret_spec(spec)),
-    };
-    request
-        .spec
-        .iter()
-        .try_for_each(super::proxy::check_secret)?;
+    let spec = secret::to_secret_spec(spec);
+    for feature in call.api.features {
+        feature.admit_secret(&spec)?;
+    }
+    let request = proto::CreateSecretRequest { spec: Some(spec) };
     let created = ask!(manager, create_secret, request)?
         .secret
         .unwrap_or_default();

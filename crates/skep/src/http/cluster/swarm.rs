@@ -1,16 +1,15 @@
 //! `/swarm/*`: the swarm itself, and this node's membership.
 
 use http::StatusCode;
-use skep_objects::SCHEDULE_LABELS_LABEL;
 use skep_objects::api::swarm::{InitRequest, JoinRequest, SwarmSpec, UnlockKey};
+use skep_objects::convert::swarm;
 use skep_objects::labels::Kind;
 use skep_objects::swarmkit as proto;
 
-use super::{ask, attached_jobs, backup, lookup};
+use super::{ask, backup, lookup};
 use crate::http::call::{self, Call, Response};
 use crate::http::error::{ApiError, Result};
-use crate::http::{audit, label_warnings};
-use skep_objects::convert::swarm;
+use crate::http::label_warnings;
 
 pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
     let node = call.api.swarm.clone();
@@ -25,12 +24,12 @@ pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
         ("GET", ["swarm", "references"]) => call::ok(&node.references()?),
         ("POST", ["swarm", "init"]) => {
             let request: InitRequest = call.json().await?;
-            audit::describe(&call.request, "created a swarm".to_owned());
+            call.audit("created a swarm".to_owned());
             call::ok(&node.init(request).await?)
         }
         ("POST", ["swarm", "join"]) => {
             let request: JoinRequest = call.json().await?;
-            audit::describe(&call.request, "added this node to a swarm".to_owned());
+            call.audit("added this node to a swarm".to_owned());
             node.join(request).await?;
             Ok(call::empty(StatusCode::OK))
         }
@@ -46,7 +45,6 @@ pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
         ("POST", ["swarm", "update"]) => update(call).await,
         ("GET", ["swarm", "tasks"]) => super::feed::follow(&call),
         ("GET", ["swarm", "doctor"]) => doctor(&call).await,
-        ("GET", ["swarm", "attached-jobs"]) => call::ok(&attached_jobs::report(&call.api)),
         ("GET", ["swarm", "firewall"]) => call::ok(&node.firewall().await),
         ("POST", ["swarm", "backup"]) => backup::make(call).await,
         ("POST", ["swarm", "restore"]) => backup::restore(call).await,
@@ -75,18 +73,8 @@ async fn update(mut call: Call) -> Result<Response> {
     let cluster = lookup::cluster(&manager).await?;
     // The body is the whole spec: what it leaves out goes back to its default.
     let spec = swarm::to_spec(spec, swarm::default_spec())?;
-    let schedule_labels = |spec: &proto::ClusterSpec| {
-        spec.annotations
-            .as_ref()?
-            .labels
-            .get(SCHEDULE_LABELS_LABEL)
-            .cloned()
-    };
-    let wanted = schedule_labels(&spec);
-    if wanted.as_deref() == Some("swarm-cronjob")
-        && wanted != cluster.spec.as_ref().and_then(schedule_labels)
-    {
-        super::jobs::require_support(&call, "schedules")?;
+    for feature in call.api.features {
+        feature.admit_swarm(&call.api, &spec, cluster.spec.as_ref())?;
     }
     let request = proto::UpdateClusterRequest {
         cluster_id: cluster.id,
@@ -110,15 +98,10 @@ fn rotates(call: &Call, name: &str) -> Result<bool> {
 }
 
 async fn doctor(call: &Call) -> Result<Response> {
-    let node = &call.api.swarm;
-    let (found, of_jobs) = tokio::join!(node.doctor(), attached_jobs::findings(&call.api));
-    // A worker knows no jobs.
-    let mut found = [
-        super::proxy::findings(node),
-        found?,
-        of_jobs.unwrap_or_default(),
-    ]
-    .concat();
+    let of_features =
+        futures::future::join_all(call.api.features.iter().map(|it| it.findings(&call.api)));
+    let (found, of_features) = tokio::join!(call.api.swarm.doctor(), of_features);
+    let mut found = [of_features.concat(), found?].concat();
     found.sort_by_key(|it| std::cmp::Reverse(it.level));
     call::ok(&found)
 }

@@ -11,8 +11,9 @@ use skep_objects::api::volume::{Volume, VolumeCreate};
 use skep_objects::convert::volume;
 use skep_objects::records::notes;
 use skep_objects::swarmkit as proto;
+use skep_replication_leader::volume_names;
 
-use super::{ask, lookup, volume_names};
+use super::{ask, lookup};
 use crate::http::call::Call;
 use crate::http::error::{ApiError, Result};
 use crate::settings::ApiVersion;
@@ -124,7 +125,7 @@ fn driver_of(request: &VolumeCreate) -> proto::Driver {
 
 pub async fn create_replicated(call: &Call, request: VolumeCreate) -> Result<Volume> {
     let mut driver = driver_of(&request);
-    volume_names::find_sources(call, &request.name, &mut driver).await?;
+    volume_names::find_sources(&call.api, &request.name, &mut driver).await?;
     let spec = proto::VolumeSpec {
         driver: Some(driver),
         annotations: Some(proto::Annotations {

@@ -1,7 +1,6 @@
-//! `/images/*` and `/distribution/*`.
+//! `/images/*`.
 
 mod inspect;
-pub mod resolve;
 mod search;
 mod selection;
 mod summary;
@@ -13,10 +12,10 @@ use std::time::Instant;
 use http::StatusCode;
 use parking_lot::Mutex;
 use skep_engine::{Filters, ListOptions};
-use skep_image::{Image, ImageError, Images, RegistryAuth};
+use skep_image::{Image, ImageError, Images};
 use skep_objects::api::image::{DeleteItem, ImagePrune};
-use skep_objects::api::system::{Descriptor, DistributionInspect, OciPlatform};
-use skep_objects::platform::{Platform, PlatformError};
+use skep_objects::api::system::OciPlatform;
+use skep_objects::platform::Platform;
 use skep_objects::reference::Reference;
 
 use super::call::{self, Call, Response};
@@ -25,24 +24,6 @@ use crate::settings::ApiVersion;
 
 pub use summary::usage;
 pub use transfer::Operation;
-
-impl From<skep_image::ImageError> for ApiError {
-    fn from(error: skep_image::ImageError) -> Self {
-        Self::new(error.kind(), error.to_string())
-    }
-}
-
-impl From<skep_objects::reference::ReferenceError> for ApiError {
-    fn from(error: skep_objects::reference::ReferenceError) -> Self {
-        Self::invalid(error.to_string())
-    }
-}
-
-impl From<PlatformError> for ApiError {
-    fn from(error: PlatformError) -> Self {
-        Self::invalid(error.to_string())
-    }
-}
 
 /// Picks the handler. Names of images contain slashes, so the verb is the last word.
 pub async fn route(call: Call, path: &[&str]) -> Result<Response> {
@@ -74,26 +55,8 @@ pub async fn route(call: Call, path: &[&str]) -> Result<Response> {
         ("POST", ["images", name @ .., "push"]) => transfer::push(&call, &name.join("/")).await,
         ("POST", ["images", name @ .., "tag"]) => tag(&call, &name.join("/")).await,
         ("DELETE", ["images", name @ ..]) => remove(&call, &name.join("/")).await,
-        ("GET", ["distribution", name @ .., "json"]) => distribution(&call, &name.join("/")).await,
         _ => Err(ApiError::no_route()),
     }
-}
-
-/// Credentials from `X-Registry-Auth`. What cannot be read counts as none, as in Docker.
-pub fn auth(call: &Call) -> RegistryAuth {
-    RegistryAuth::decode(call.header("x-registry-auth")).unwrap_or_default()
-}
-
-/// Credentials to read an image with: the client's, or else those that the swarm has for its registry.
-pub fn pull_auth(call: &Call, image: &str) -> RegistryAuth {
-    let given = auth(call);
-    if !given.is_empty() {
-        return given;
-    }
-    let known = call.api.swarm.registry_credentials(image);
-    known.map_or(given, |known| {
-        RegistryAuth::decode(&known).unwrap_or_default()
-    })
 }
 
 /// The platform that a request is about, in API versions that know of it.
@@ -319,28 +282,5 @@ async fn prune(call: Call) -> Result<Response> {
         images_deleted,
         warnings,
         space_reclaimed,
-    })
-}
-
-/// What clients pin: the digest that a name leads to.
-async fn distribution(call: &Call, name: &str) -> Result<Response> {
-    if call.version < ApiVersion(1, 30) {
-        return Err(ApiError::no_route());
-    }
-    let reference = Reference::parse(name)?;
-    super::last_lookup::note(call, &reference);
-    let found = resolve::describe(call, &reference).await?;
-    let platform = |(architecture, os, variant)| OciPlatform {
-        architecture,
-        os,
-        variant,
-    };
-    call::ok(&DistributionInspect {
-        descriptor: Descriptor {
-            media_type: found.media_type,
-            digest: found.digest,
-            size: i64::try_from(found.size_bytes).unwrap_or(i64::MAX),
-        },
-        platforms: found.platforms.into_iter().map(platform).collect(),
     })
 }

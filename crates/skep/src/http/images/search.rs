@@ -2,7 +2,6 @@
 
 use super::super::call::{self, Call, Response};
 use super::super::error::{ApiError, Result};
-use super::auth;
 
 pub(super) async fn search(call: &Call) -> Result<Response> {
     let filters = call.query.filters()?;
@@ -21,7 +20,11 @@ pub(super) async fn search(call: &Call) -> Result<Response> {
     if term.is_empty() {
         return Err(ApiError::invalid("search term cannot be empty"));
     }
-    let mut found = call.api.images().search(term, limit, &auth(call)).await?;
+    let mut found = call
+        .api
+        .images()
+        .search(term, limit, &call.registry_auth())
+        .await?;
     found.retain(|image| {
         official.is_none_or(|wanted| image.is_official == wanted)
             && automated.is_none_or(|wanted| image.is_automated == wanted)

@@ -15,7 +15,7 @@ use tokio_util::io::SyncIoBridge;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::{auth, platform, platforms, pull_auth, reference};
+use super::{platform, platforms, reference};
 use crate::http::call::{self, Call, Response};
 use crate::http::error::{ApiError, Result};
 use crate::settings::ApiVersion;
@@ -138,7 +138,7 @@ pub async fn create(call: Call) -> Result<Response> {
     let reference = reference(name, tag)?;
     let options = PullOptions {
         platform: platform(&call, ApiVersion(1, 32))?,
-        auth: pull_auth(&call, name),
+        auth: call.api.pull_auth(call.registry_auth(), name),
     };
     let images = call.api.images().clone();
     let work = |progress| async move {
@@ -153,7 +153,7 @@ pub async fn create(call: Call) -> Result<Response> {
 /// `POST /images/{name}/push`. Without a tag every tag of the repository goes.
 pub async fn push(call: &Call, name: &str) -> Result<Response> {
     let images = call.api.images().clone();
-    let auth = auth(call);
+    let auth = call.registry_auth();
     let tag = call.query.get("tag");
     let parsed = Reference::parse(name)?;
     if let Some(wanted) = platform(call, ApiVersion(1, 46))? {

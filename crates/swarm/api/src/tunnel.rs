@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 
-use super::error::{ApiError, Result};
+use crate::error::{ApiError, Result};
 
 /// The most bytes in one part.
 const MAX_PART_BYTES: usize = 32 << 10;
@@ -26,7 +26,7 @@ fn connect(dialer: &LocalDialer) -> Result<EnginesClient<Channel>> {
 }
 
 /// A connection to a node's API.
-pub(super) async fn open(dialer: &LocalDialer, node: &str) -> Result<DuplexStream> {
+pub async fn open(dialer: &LocalDialer, node: &str) -> Result<DuplexStream> {
     let refuse = |status: tonic::Status| match status.code() {
         // The leader runs dockerd.
         tonic::Code::Unimplemented => ApiError::no_route(),
@@ -77,7 +77,7 @@ pub(super) async fn open(dialer: &LocalDialer, node: &str) -> Result<DuplexStrea
 }
 
 /// Sends a request without a body to a node's API, and reads its JSON answer. The caller sets the deadline.
-pub(super) async fn ask(
+pub async fn ask(
     swarm: &SwarmNode,
     node: &str,
     request: http::request::Builder,

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _};
 use http::{Request, StatusCode};
+use skep_api::{ApiError, Daemon, Result, ask, tunnel};
 use skep_lease::conversion::{FROM_OPTION, LABELS_OPTION, SOURCES_OPTION};
 use skep_lease::replica_set::{
     asks_for_replication, driver_of, is_replicated, mounts, replicating_drivers,
@@ -15,11 +16,6 @@ use skep_objects::ErrorKind;
 use skep_objects::swarmkit::{self as proto, node_status::State};
 use skep_rpc::Backoff;
 use tokio::time::{Instant, sleep, timeout_at};
-
-use super::ask;
-use crate::http::call::Call;
-use crate::http::error::{ApiError, Result};
-use crate::http::tunnel;
 
 /// How long a node may take to answer. After an election it first has to find the new leader.
 pub(super) const NODE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -33,9 +29,9 @@ pub(super) fn name_of(volume: &proto::Volume) -> &str {
 }
 
 /// [`find_sources`] for the replicated volumes that a service would create.
-pub(super) async fn check_service(call: &Call, spec: &mut proto::ServiceSpec) -> Result<()> {
+pub(super) async fn check_service(daemon: &Daemon, spec: &mut proto::ServiceSpec) -> Result<()> {
     for (name, driver) in replicating_drivers(spec) {
-        find_sources(call, name, driver).await?;
+        find_sources(daemon, name, driver).await?;
     }
     Ok(())
 }
@@ -43,7 +39,7 @@ pub(super) async fn check_service(call: &Call, spec: &mut proto::ServiceSpec) ->
 /// Refuses an update that gives the driver `skep`, without replicas, to a volume that a node with a task of the service
 /// has with another driver. The update would stop that task, and the node would reject the next one.
 pub(super) async fn check_update(
-    call: &Call,
+    daemon: &Daemon,
     service: &proto::Service,
     spec: &proto::ServiceSpec,
 ) -> Result<()> {
@@ -64,7 +60,7 @@ pub(super) async fn check_update(
     if added.is_empty() {
         return Ok(());
     }
-    let view = call.api.swarm.view()?;
+    let view = daemon.swarm.view()?;
     let running = view
         .tasks_by_service(&service.id)
         .filter(|it| it.observed_state() == proto::TaskState::Running);
@@ -74,7 +70,7 @@ pub(super) async fn check_update(
         let name = &mount.source;
         let drivers = nodes
             .iter()
-            .map(|node| tokio::time::timeout(NODE_TIMEOUT, inspect(call, node, name)));
+            .map(|node| tokio::time::timeout(NODE_TIMEOUT, inspect(daemon, node, name)));
         // A node that does not answer loses nothing: it rejects the task, as Docker does.
         let found = futures::future::join_all(drivers).await;
         if let Some(volume) = found
@@ -103,17 +99,13 @@ pub(super) fn is_plain(name: &str) -> bool {
 
 /// For a new replicated volume: adds the nodes that have a volume of its name to the options. Every skep node has to
 /// answer, except those that are down if the option `from` rules them out.
-pub(super) async fn find_sources(
-    call: &Call,
-    name: &str,
-    driver: &mut proto::Driver,
-) -> Result<()> {
+pub async fn find_sources(daemon: &Daemon, name: &str, driver: &mut proto::Driver) -> Result<()> {
     let invalid = |why: String| ApiError::invalid(format!("volume {name}: {why}"));
     VolumeOptions::parse(&driver.options).map_err(invalid)?;
     if !is_plain(name) {
         return Ok(());
     }
-    let manager = call.api.manager()?;
+    let manager = daemon.manager()?;
     let known = ask!(manager, list_volumes, proto::ListVolumesRequest::default())?.volumes;
     if known
         .iter()
@@ -127,7 +119,7 @@ pub(super) async fn find_sources(
         state(node) == State::Down && from.is_some_and(|it| it != node.id && it != host(node))
     };
     nodes.retain(|node| !skep_manager::is_dockerd(node) && !is_ruled_out(node));
-    let answers = futures::stream::iter(nodes).map(|node| source_on(call, node, name));
+    let answers = futures::stream::iter(nodes).map(|node| source_on(daemon, node, name));
     let answers = answers.buffer_unordered(CONCURRENT_NODES);
     let sources: Vec<Option<Source>> = answers.try_collect().await?;
     let sources = choose(sources.into_iter().flatten().collect(), from).map_err(invalid)?;
@@ -186,14 +178,14 @@ fn choose(mut sources: Vec<Source>, from: Option<&str>) -> Result<Vec<Source>, S
     Ok(sources)
 }
 
-async fn source_on(call: &Call, node: proto::Node, name: &str) -> Result<Option<Source>> {
+async fn source_on(daemon: &Daemon, node: proto::Node, name: &str) -> Result<Option<Source>> {
     let host = node.description.map_or(node.id.clone(), |it| it.hostname);
     let (deadline, mut cause) = (Instant::now() + NODE_TIMEOUT, "it is down".to_owned());
     let mut backoff = Backoff::doubling(Duration::from_millis(50), Duration::from_secs(1));
     while node.status.as_ref().map(|it| it.state()) != Some(State::Down)
         && Instant::now() < deadline
     {
-        cause = match timeout_at(deadline, inspect(call, &node.id, name)).await {
+        cause = match timeout_at(deadline, inspect(daemon, &node.id, name)).await {
             Ok(Ok(found)) => {
                 let (own, node) = (found.filter(is_own), node.id);
                 return Ok(own.map(|volume| Source { host, node, volume }));
@@ -216,13 +208,13 @@ pub(super) fn is_own(volume: &serde_json::Value) -> bool {
 }
 
 pub(super) async fn inspect(
-    call: &Call,
+    daemon: &Daemon,
     node: &str,
     name: &str,
 ) -> Result<Option<serde_json::Value>, String> {
     // This version of the API has no cluster volumes.
     let request = Request::get(format!("/v1.41/volumes/{name}"));
-    let (status, body) = tunnel::ask(&call.api.swarm, node, request).await?;
+    let (status, body) = tunnel::ask(&daemon.swarm, node, request).await?;
     match status {
         StatusCode::OK => Ok(Some(body)),
         StatusCode::NOT_FOUND => Ok(None),
@@ -234,8 +226,8 @@ pub(super) async fn inspect(
 }
 
 /// Refuses to remove this host's volume by a name that a replicated volume has too.
-pub fn refuse_ambiguous_removal(call: &Call, name: &str) -> Result<()> {
-    let Ok(view) = call.api.swarm.view() else {
+pub fn refuse_ambiguous_removal(daemon: &Daemon, name: &str) -> Result<()> {
+    let Ok(view) = daemon.swarm.view() else {
         return Ok(());
     };
     let mut volumes = view.volumes();

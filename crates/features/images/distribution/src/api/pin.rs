@@ -5,16 +5,14 @@
 
 use std::time::Duration;
 
+use skep_api::{ApiVersion, Call};
 use skep_image::{ImageError, Progress, PullOptions, RegistryAuth};
 use skep_objects::reference::{Reference, is_digest, is_hex_id};
 use skep_objects::service_image::STACK_IMAGE_LABEL;
 use skep_objects::swarmkit::{ContainerSpec, ImageResolution, ServiceSpec};
 
-use crate::http::call::Call;
-use crate::http::images::pull_auth;
-use crate::http::images::resolve::{self, Resolved};
-use crate::http::last_lookup;
-use crate::settings::ApiVersion;
+use super::last_lookup;
+use super::resolve::{self, Resolved};
 
 /// Earlier clients leave the lookup to the daemon, and read the digest back.
 const LOOKS_UP_ITSELF: ApiVersion = ApiVersion(1, 30);
@@ -212,7 +210,7 @@ fn credentials(call: &Call, container: &ContainerSpec) -> RegistryAuth {
     let stored = stored.and_then(|it| RegistryAuth::decode(&it.registry_auth).ok());
     stored
         .filter(|auth| !auth.is_empty())
-        .unwrap_or_else(|| pull_auth(call, &container.image))
+        .unwrap_or_else(|| call.api.pull_auth(call.registry_auth(), &container.image))
 }
 
 /// What the service runs under this name, or else what another one does.

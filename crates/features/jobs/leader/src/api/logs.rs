@@ -1,15 +1,13 @@
 //! Gives schedules and hooks the logs of tasks, and the audit log.
 
-use std::path::PathBuf;
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt as _;
 use http::Method;
+use skep_api::Program;
 use skep_async_trait::async_trait;
 use skep_client::CliError;
-
-use crate::http::{Api, audit, server};
 
 const LOG_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_LINES: usize = 20;
@@ -17,35 +15,14 @@ const MAX_LINES: usize = 20;
 const MAX_LOG_BYTES: usize = 4 << 10;
 
 #[derive(Debug)]
-pub struct JobsDaemon {
-    data_root: PathBuf,
-    /// The API is built after the swarm node, which has the features.
-    api: OnceLock<Weak<Api>>,
-}
+pub struct JobsDaemon(pub Arc<dyn Program>);
 
 impl JobsDaemon {
-    pub fn new(data_root: PathBuf) -> Arc<Self> {
-        Arc::new(Self {
-            data_root,
-            api: OnceLock::new(),
-        })
-    }
-
-    pub fn set_api(&self, api: &Arc<Api>) {
-        self.api.get_or_init(|| Arc::downgrade(api));
-    }
-
-    /// `None` while the daemon starts.
-    pub fn api(&self) -> Option<Arc<Api>> {
-        self.api.get().and_then(Weak::upgrade)
-    }
-
     async fn read_log(&self, task: &str) -> Result<String, CliError> {
-        let api = self
-            .api()
-            .ok_or_else(|| CliError::new("the daemon is starting"))?;
         let path = format!("/tasks/{task}/logs?stdout=1&stderr=1&tail={MAX_LINES}");
-        let bytes = server::client(&api)
+        let bytes = self
+            .0
+            .client()?
             .stream(Method::GET, &path, &[], None)
             .await?;
         let (mut frames, mut end) = (skep_client::frames(bytes, false), Vec::new());
@@ -60,7 +37,7 @@ impl JobsDaemon {
 }
 
 #[async_trait]
-impl skep_jobs::Daemon for JobsDaemon {
+impl crate::event_loop::Daemon for JobsDaemon {
     async fn last_lines(&self, task: &str) -> String {
         let read = tokio::time::timeout(LOG_TIMEOUT, self.read_log(task)).await;
         let read = read.unwrap_or_else(|_| Err(CliError::new("its node does not answer")));
@@ -70,12 +47,6 @@ impl skep_jobs::Daemon for JobsDaemon {
     }
 
     async fn audit(&self, what: String, result: String) {
-        audit::record(
-            &self.data_root,
-            ("skep".to_owned(), "leader".to_owned()),
-            what,
-            result,
-        )
-        .await;
+        self.0.audit(what, result).await;
     }
 }

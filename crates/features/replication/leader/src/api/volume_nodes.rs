@@ -1,15 +1,13 @@
 //! Finds the node that has a volume, so that any manager can back it up or restore it.
 
 use futures::StreamExt as _;
+use skep_api::{ApiError, Daemon, Manager, Result, ask};
 use skep_lease::replica_set::mounts;
 use skep_lease::{ReplicaSet, VolumeRecord as _};
 use skep_manager::local_data::Claim;
 use skep_objects::swarmkit::{self as proto, mount, node_status::State};
 
 use super::volume_names::{CONCURRENT_NODES, NODE_TIMEOUT, inspect, is_own, is_plain, name_of};
-use super::{Manager, ask};
-use crate::http::call::Call;
-use crate::http::error::{ApiError, Result};
 
 /// Which local volumes of other nodes count.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -21,11 +19,11 @@ pub enum Search {
 
 /// The id of the other node that has a volume: the primary of a replicated one. None on a worker, without a leader, if
 /// this node has it, or if no node has.
-pub async fn find(call: &Call, name: &str, search: Search) -> Result<Option<String>> {
-    let Some(manager) = call.api.manager().ok().filter(|_| is_plain(name)) else {
+pub async fn find(daemon: &Daemon, name: &str, search: Search) -> Result<Option<String>> {
+    let Some(manager) = daemon.manager().ok().filter(|_| is_plain(name)) else {
         return Ok(None);
     };
-    let local = call.api.engine.volumes().inspect(name).await;
+    let local = daemon.engine.volumes().inspect(name).await;
     if local.is_ok_and(|it| it.driver != skep_lease::DRIVER || it.scope != "global") {
         return Ok(None);
     }
@@ -33,7 +31,7 @@ pub async fn find(call: &Call, name: &str, search: Search) -> Result<Option<Stri
     let Ok(listed) = ask!(manager, list_volumes, proto::ListVolumesRequest::default()) else {
         return Ok(None);
     };
-    let own = call.api.swarm.node_id();
+    let own = daemon.swarm.node_id();
     let mut named = listed.volumes.iter().filter(|it| name_of(it) == name);
     if let Some(replica_set) = named.find_map(|it| ReplicaSet::of(it).ok()?) {
         let primary = replica_set.primary().ok_or_else(|| {
@@ -44,36 +42,36 @@ pub async fn find(call: &Call, name: &str, search: Search) -> Result<Option<Stri
         return Ok(Some(primary.to_owned()).filter(|it| Some(it) != own.as_ref()));
     }
     // A service that is deployed again returns to its volume.
-    let is_claimed = !Claim::on(&call.api.swarm.view()?, name).is_ok_and(|it| it.is_empty());
+    let is_claimed = !Claim::on(&daemon.swarm.view()?, name).is_ok_and(|it| it.is_empty());
     if search == Search::OfServices && !is_claimed && !is_mounted_by_service(&manager, name).await?
     {
         return Ok(None);
     }
-    other_node_with(call, &manager, name).await
+    other_node_with(daemon, &manager, name).await
 }
 
 /// The only other node that has a volume of its own with this name.
 pub(super) async fn other_node_with(
-    call: &Call,
+    daemon: &Daemon,
     manager: &Manager,
     name: &str,
 ) -> Result<Option<String>> {
-    let own = call.api.swarm.node_id();
+    let own = daemon.swarm.node_id();
     let mut nodes = ask!(manager, list_nodes, proto::ListNodesRequest::default())?.nodes;
     nodes.retain(|node| {
         let is_down = node.status.as_ref().map(|it| it.state()) == Some(State::Down);
         !is_down && Some(&node.id) != own.as_ref() && !skep_manager::is_dockerd(node)
     });
-    only_node_with(call, nodes, name).await
+    only_node_with(daemon, nodes, name).await
 }
 
 async fn only_node_with(
-    call: &Call,
+    daemon: &Daemon,
     nodes: Vec<proto::Node>,
     name: &str,
 ) -> Result<Option<String>> {
     let answers = futures::stream::iter(nodes).map(|node| async move {
-        let found = tokio::time::timeout(NODE_TIMEOUT, inspect(call, &node.id, name)).await;
+        let found = tokio::time::timeout(NODE_TIMEOUT, inspect(daemon, &node.id, name)).await;
         let host = node.description.map_or(node.id.clone(), |it| it.hostname);
         match found {
             Ok(Ok(found)) => Ok(found.filter(is_own).map(|_| (host, node.id))),

@@ -1,17 +1,58 @@
-//! `POST /services/{id}/move` and `GET /services/{id}/data`, which only skep has. The leader answers both.
+//! Registers the feature, with its routes. The leader answers both.
 
+use skep_api::{
+    ApiError, Call, Feature, Response, Result, Role, Route, ServiceChange, Setup, call, lookup,
+};
+use skep_async_trait::async_trait;
+use skep_objects::api::route::AuditInput;
 use skep_objects::local_data::{MoveRequest, SlotData};
 use skep_objects::swarmkit::{Service, ServiceSpec, update_config::UpdateOrder};
 use skep_rpc::skep_v1::data_moves_client::DataMovesClient;
-use tonic::transport::Channel;
 use tonic::{Code, Status};
 
-use super::lookup;
-use crate::http::call::{self, Call, Response};
-use crate::http::error::{ApiError, Result};
+use crate::service::LocalDataLeader;
+
+const ROUTES: &[Route] = &[
+    Route::unaudited("GET services/*/data", Role::Viewer, |call, id| {
+        Box::pin(locate(call, id))
+    }),
+    Route::audited("POST services/*/move", Role::Operator, moved, |call, id| {
+        Box::pin(begin_move(call, id))
+    })
+    .with_body(),
+];
+
+#[derive(Debug)]
+pub struct LocalDataFeature;
+
+#[async_trait]
+impl Feature for LocalDataFeature {
+    fn routes(&self) -> &'static [Route] {
+        ROUTES
+    }
+
+    fn register(&self, setup: &mut Setup) {
+        setup.add_leader(LocalDataLeader::default());
+    }
+
+    async fn admit_service(&self, call: &Call, change: &mut ServiceChange) -> Result<()> {
+        change.warnings.extend(order_warning(call, &change.spec));
+        Ok(())
+    }
+}
+
+fn moved(AuditInput { name, body, .. }: &AuditInput<'_>) -> String {
+    let node = body["Node"].as_str().unwrap_or_default();
+    let with = if body["NoCopy"] == true {
+        "without"
+    } else {
+        "with"
+    };
+    format!("moved the service {name} to the node {node}, {with} its data")
+}
 
 /// Returns when the move is stored. Repeating the request has no effect.
-pub async fn begin_move(mut call: Call, id: &str) -> Result<Response> {
+async fn begin_move(mut call: Call, id: &str) -> Result<Response> {
     let mut request: MoveRequest = call.json().await?;
     if request.node.is_empty() {
         return Err(ApiError::invalid("a move needs a node"));
@@ -20,22 +61,21 @@ pub async fn begin_move(mut call: Call, id: &str) -> Result<Response> {
     let service = lookup::service(&manager, id).await?;
     request.node = lookup::node(&manager, &request.node).await?.id;
     let text = serde_json::to_vec(&(service.id, request)).unwrap_or_default();
-    leader(&call)?.begin(text).await.map_err(explain)?;
+    DataMovesClient::new(call.api.leader()?)
+        .begin(text)
+        .await
+        .map_err(explain)?;
     call::ok(&serde_json::json!({}))
 }
 
-pub async fn locate(call: &Call, id: &str) -> Result<Response> {
+async fn locate(call: Call, id: &str) -> Result<Response> {
     let service = lookup::service(&call.api.manager()?, id).await?;
-    let text = leader(call)?.locate(service.id).await.map_err(explain)?;
+    let text = DataMovesClient::new(call.api.leader()?)
+        .locate(service.id)
+        .await
+        .map_err(explain)?;
     let located = serde_json::from_slice::<Vec<SlotData>>(text.get_ref());
     call::ok(&located.map_err(|error| ApiError::internal(error.to_string()))?)
-}
-
-fn leader(call: &Call) -> Result<DataMovesClient<Channel>> {
-    let channel = skep_rpc::connect_local(&call.api.swarm.local_dialer()?);
-    channel
-        .map(DataMovesClient::new)
-        .map_err(|error| ApiError::unavailable(error.to_string()))
 }
 
 fn explain(status: Status) -> ApiError {
@@ -49,7 +89,7 @@ fn explain(status: Status) -> ApiError {
 }
 
 /// Says that `start-first` does not apply to this service.
-pub fn order_warning(call: &Call, spec: &ServiceSpec) -> Option<String> {
+fn order_warning(call: &Call, spec: &ServiceSpec) -> Option<String> {
     let mut configs = spec.update.iter().chain(&spec.rollback);
     configs.find(|it| it.order() == UpdateOrder::StartFirst)?;
     let service = Service {

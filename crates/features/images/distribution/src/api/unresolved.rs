@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use http::{Request, StatusCode};
+use skep_api::{Call, tunnel};
 use skep_image::RegistryAuth;
 use skep_manager::support::{availability, meets_constraints};
 use skep_objects::reference::Reference;
@@ -12,9 +13,6 @@ use skep_objects::swarmkit::{
     ContainerSpec, ImageResolution, Service, ServiceSpec, TaskSpec, TaskState,
     node_spec::Availability, node_status::State, service_spec::Mode,
 };
-
-use crate::http::call::Call;
-use crate::http::tunnel;
 
 /// A node may reach a registry that the managers do not.
 const ASKED_NODES: usize = 3;

@@ -9,8 +9,9 @@ use skep_objects::swarmkit::{FileTarget, ListSecretsRequest, SecretReference, Se
 use skep_objects::{SECRET_VARIABLES_LABEL, go_bool};
 use skep_store::StoreObject as _;
 
-use super::{Manager, ask};
-use crate::http::error::{ApiError, Result};
+use crate::ask;
+use crate::control::Manager;
+use crate::error::{ApiError, Result};
 
 /// A reference that the client has sent back keeps its version, so that scaling replaces no task.
 pub async fn resolve(

@@ -4,6 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use serde::Deserialize;
 use serde_json::Value;
+use skep_api::{ApiError, Call, Manager, Response, Result, ask, call, lookup};
 use skep_lease::conversion::Promotion;
 use skep_lease::replica_set::is_replicated;
 use skep_lease::{ReplicaSet, VolumeRecord as _};
@@ -14,9 +15,7 @@ use skep_objects::{ErrorKind, SET_ASIDE_LABEL};
 use skep_rpc::skep_v1::promotions_client::PromotionsClient;
 
 use super::volume_names::{NODE_TIMEOUT, inspect, is_own, is_plain, name_of};
-use super::{Manager, ask, lookup, volume_nodes};
-use crate::http::call::{self, Call, Response};
-use crate::http::error::{ApiError, Result};
+use super::volume_nodes;
 
 /// How often the request looks whether the promotion has ended, and for how long the leader may not answer.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -35,7 +34,6 @@ struct Request {
 /// Answers with the names of the replicated volumes when they have the new content. It goes on without the client.
 pub async fn promote(mut call: Call) -> Result<Response> {
     let request: Request = call.json().await?;
-    call.api.swarm.settled().await;
     let manager = call.api.manager()?;
     let first = request.volumes.first();
     let first = first.filter(|_| request.volumes.iter().all(|it| is_plain(it)));
@@ -69,8 +67,7 @@ pub async fn promote(mut call: Call) -> Result<Response> {
         volumes,
         is_forced: request.force,
     };
-    let channel = skep_rpc::connect_local(&call.api.swarm.local_dialer()?);
-    let channel = channel.map_err(|error| ApiError::unavailable(error.to_string()))?;
+    let channel = call.api.leader()?;
     let text = serde_json::to_vec(&promotion).unwrap_or_default();
     PromotionsClient::new(channel).begin(text).await?;
     for (volume, _) in &promotion.volumes {
@@ -80,7 +77,7 @@ pub async fn promote(mut call: Call) -> Result<Response> {
 }
 
 async fn node_with(call: &Call, manager: &Manager, name: &str) -> Result<String> {
-    let other = volume_nodes::other_node_with(call, manager, name).await?;
+    let other = volume_nodes::other_node_with(&call.api, manager, name).await?;
     let here = call.api.engine.volumes().inspect(name).await;
     let here = here.ok().filter(|it| it.scope != "global");
     match (here.and(call.api.swarm.node_id()), other) {
@@ -120,7 +117,7 @@ fn check_times(times: &[(SystemTime, String)]) -> Result<(), String> {
 }
 
 async fn local_volume(call: &Call, node: &str, source: &str) -> Result<Value> {
-    let found = tokio::time::timeout(NODE_TIMEOUT, inspect(call, node, source)).await;
+    let found = tokio::time::timeout(NODE_TIMEOUT, inspect(&call.api, node, source)).await;
     let found = found.unwrap_or_else(|_| Err("its node does not answer".to_owned()));
     let found = found.map_err(|why| ApiError::unavailable(format!("promote {source}: {why}")))?;
     let why = "the node has no such local volume. All volumes of one command must be on one node";

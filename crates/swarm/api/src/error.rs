@@ -3,7 +3,6 @@
 use http::StatusCode;
 use skep_objects::ErrorKind;
 use skep_objects::api::decode::DecodeError;
-
 use skep_objects::convert::ConvertError;
 
 /// A refusal: status code and the text that clients show.
@@ -75,20 +74,8 @@ impl From<skep_engine::EngineError> for ApiError {
     }
 }
 
-impl From<skep_backup::BackupFailure> for ApiError {
-    fn from(error: skep_backup::BackupFailure) -> Self {
-        Self::new(error.kind(), error.to_string())
-    }
-}
-
 impl From<skep_node::SwarmError> for ApiError {
     fn from(error: skep_node::SwarmError) -> Self {
-        Self::new(error.kind(), error.to_string())
-    }
-}
-
-impl From<skep_upgrade::UpgradeError> for ApiError {
-    fn from(error: skep_upgrade::UpgradeError) -> Self {
         Self::new(error.kind(), error.to_string())
     }
 }
@@ -140,5 +127,23 @@ impl From<tonic::Status> for ApiError {
         };
         let message = status.message();
         Self::new(kind, format!("rpc error: code = {code} desc = {message}"))
+    }
+}
+
+impl From<skep_image::ImageError> for ApiError {
+    fn from(error: skep_image::ImageError) -> Self {
+        Self::new(error.kind(), error.to_string())
+    }
+}
+
+impl From<skep_objects::reference::ReferenceError> for ApiError {
+    fn from(error: skep_objects::reference::ReferenceError) -> Self {
+        Self::invalid(error.to_string())
+    }
+}
+
+impl From<skep_objects::platform::PlatformError> for ApiError {
+    fn from(error: skep_objects::platform::PlatformError) -> Self {
+        Self::invalid(error.to_string())
     }
 }

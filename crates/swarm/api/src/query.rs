@@ -1,8 +1,9 @@
 //! The query string, read as Docker reads it.
 
 use skep_engine::Filters;
+use skep_objects::api::route::AuditInput;
 
-use super::error::{ApiError, Result};
+use crate::error::{ApiError, Result};
 
 /// The parameters of a request, decoded.
 #[derive(Debug, Clone, Default)]
@@ -78,6 +79,15 @@ impl Query {
 
     pub fn filters(&self) -> Result<Filters> {
         Ok(Filters::parse(self.get("filters"))?)
+    }
+
+    /// For the audit text of a route that has no object.
+    pub fn audit_input(&self) -> AuditInput<'_> {
+        AuditInput {
+            name: "",
+            query: &self.0,
+            body: &serde_json::Value::Null,
+        }
     }
 
     /// The `version` parameter of an update.

@@ -4,8 +4,9 @@
 use skep_objects::swarmkit as proto;
 use tonic::Code;
 
-use super::{Manager, ask};
-use crate::http::error::{ApiError, Result};
+use crate::ask;
+use crate::control::Manager;
+use crate::error::{ApiError, Result};
 
 /// Defines the look-up of one noun.
 macro_rules! lookup {

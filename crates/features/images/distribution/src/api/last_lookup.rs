@@ -6,10 +6,9 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use skep_api::Call;
 use skep_objects::reference::Reference;
 use skep_objects::service_image::RESOLVE_IMAGE_HEADER;
-
-use super::call::Call;
 
 /// What a connection has looked up last. It is an extension of each of its requests.
 #[derive(Debug, Clone, Default)]

@@ -3,13 +3,11 @@
 
 use std::time::SystemTime;
 
+use skep_api::{Call, Daemon};
 use skep_image::{Distribution, ImageError, RegistryAuth, SwarmTag};
 use skep_objects::reference::{DEFAULT_DOMAIN, Reference};
 use skep_objects::swarmkit::{Node, NodeRole, Service};
 use skep_objects::timestamp::{timestamp, unix_nanos};
-
-use super::pull_auth;
-use crate::http::{Api, call::Call};
 
 #[derive(Debug, Clone, Default)]
 pub struct Resolved {
@@ -27,14 +25,14 @@ pub struct Resolved {
 /// Resolves a name with a tag. If that fails everywhere, returns the registry's error. With `is_required`, a name
 /// that the swarm does not know waits for Docker Hub even if that has never answered.
 pub async fn resolve(
-    api: &Api,
+    api: &Daemon,
     name: &Reference,
     auth: &RegistryAuth,
     is_required: bool,
 ) -> Result<Resolved, ImageError> {
     let images = api.images();
     let (tag, deployed) = (images.newest_tag(name).await, newest_deployed(api, name));
-    if api.facts.config().prefer_local_images
+    if api.program.settings().prefer_local_images
         && let Some(found) = in_swarm(api, name, tag.clone(), deployed.as_ref()).await
     {
         return Ok(found);
@@ -78,7 +76,10 @@ pub async fn resolve(
 
 /// The answer of `/distribution`.
 pub async fn describe(call: &Call, name: &Reference) -> Result<Distribution, ImageError> {
-    let (images, auth) = (call.api.images(), pull_auth(call, &name.familiar()));
+    let (images, auth) = (
+        call.api.images(),
+        call.api.pull_auth(call.registry_auth(), &name.familiar()),
+    );
     if !call.api.swarm.hands_images_on() {
         return images.distribution(name, &auth).await;
     }
@@ -106,7 +107,7 @@ pub async fn describe(call: &Call, name: &Reference) -> Result<Distribution, Ima
 }
 
 /// The credentials of a service that runs this name.
-fn stored_credentials(api: &Api, name: &Reference) -> Option<RegistryAuth> {
+fn stored_credentials(api: &Daemon, name: &Reference) -> Option<RegistryAuth> {
     let (view, prefix) = (api.swarm.view().ok()?, format!("{}@", name.familiar()));
     view.services().find_map(|service| {
         let container = service.spec.as_ref()?.task.as_ref()?.container_spec()?;
@@ -122,7 +123,7 @@ fn stored_credentials(api: &Api, name: &Reference) -> Option<RegistryAuth> {
 
 /// The digest, and whether it is from the host in the name.
 async fn in_registry(
-    api: &Api,
+    api: &Daemon,
     name: &Reference,
     auth: &RegistryAuth,
     expects_hub: bool,
@@ -149,7 +150,7 @@ async fn in_registry(
 
 /// The image of the newest tag, or of this node's if that one cannot be used.
 async fn in_swarm(
-    api: &Api,
+    api: &Daemon,
     name: &Reference,
     newest: Option<SwarmTag>,
     deployed: Option<&Resolved>,
@@ -207,7 +208,7 @@ async fn in_swarm(
 }
 
 /// The latest resolution of a name that a service runs.
-pub fn newest_deployed(api: &Api, name: &Reference) -> Option<Resolved> {
+pub fn newest_deployed(api: &Daemon, name: &Reference) -> Option<Resolved> {
     let (view, prefix) = (api.swarm.view().ok()?, format!("{}@", name.familiar()));
     let of_service = |service: &Service| {
         let container = service.spec.as_ref()?.task.as_ref()?.container_spec()?;
@@ -249,7 +250,7 @@ fn deployed_at(view: &skep_store::View, service: &Service, image: &str) -> Optio
 }
 
 /// Whether a node has the tag, or a service runs it.
-pub async fn is_in_swarm(api: &Api, name: &Reference) -> bool {
+pub async fn is_in_swarm(api: &Daemon, name: &Reference) -> bool {
     newest_deployed(api, name).is_some() || api.images().newest_tag(name).await.is_some()
 }
 
@@ -264,7 +265,7 @@ fn place_of(tag: &SwarmTag) -> String {
     other.unwrap_or_else(|| "this node".to_owned())
 }
 
-fn is_worker(api: &Api, id: &str) -> bool {
+fn is_worker(api: &Daemon, id: &str) -> bool {
     let role = api
         .swarm
         .view()

@@ -1,11 +1,10 @@
 //! `POST /services/{id}/check-image`: the warnings that an update to an image would give. Nothing is changed.
 
+use skep_api::{ApiError, Call, Response, Result, call, lookup};
 use skep_objects::api::service::ServiceUpdateResponse;
 use skep_objects::swarmkit::container_spec::PullOptions;
 
-use super::{lookup, pin, unresolved};
-use crate::http::call::{self, Call, Response};
-use crate::http::error::{ApiError, Result};
+use super::{pin, unresolved};
 
 pub async fn check(call: &Call, id: &str) -> Result<Response> {
     let image = call.query.given("image").filter(|it| !it.is_empty());

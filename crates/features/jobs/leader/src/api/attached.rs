@@ -7,18 +7,15 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::StreamExt as _;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
-use skep_node::Finding;
+use skep_api::{ApiError, Call, Daemon, Finding, Response, Result, ask, call, lookup};
 use skep_objects::swarmkit::{NodeRole, RemoveServiceRequest, Service};
 use skep_objects::timestamp::system_time;
 use skep_objects::{ONE_OFF_ATTACHED_LABEL, ONE_OFF_LABEL};
 use skep_store::StoreObject as _;
 
-use super::{ask, lookup};
-use crate::http::call::{self, Call, Response};
-use crate::http::error::{ApiError, Result};
-use crate::http::job_clients::{HEARTBEAT_TIMEOUT, Report, is_abandoned};
-use crate::http::{Api, server};
+use super::clients::{HEARTBEAT_TIMEOUT, JobClients, Report, is_abandoned};
 
 /// How long a manager has to answer: for the doctor, and before a removal.
 const DOCTOR_TIMEOUT: Duration = Duration::from_secs(2);
@@ -27,7 +24,7 @@ const REMOVAL_TIMEOUT: Duration = Duration::from_secs(30);
 const WRITE_PERIOD: Duration = Duration::from_secs(10);
 
 struct Attachment {
-    api: Arc<Api>,
+    api: Arc<Daemon>,
     job: String,
     grace: Duration,
 }
@@ -42,9 +39,9 @@ impl Drop for Attachment {
 }
 
 /// Removes the job, unless its client attaches again.
-async fn detach(api: Arc<Api>, service_id: String, grace: Duration) -> Result<()> {
+async fn detach(api: Arc<Daemon>, service_id: String, grace: Duration) -> Result<()> {
     tokio::time::sleep(grace).await;
-    api.job_clients.lock().detach(&service_id);
+    api.state::<Mutex<JobClients>>()?.lock().detach(&service_id);
     let Some(job) = api.swarm.view()?.service(&service_id).cloned() else {
         return Ok(());
     };
@@ -66,19 +63,19 @@ pub fn grace_period(call: &Call) -> Result<Duration> {
 }
 
 /// Answers with one line, and stays open.
-pub fn response(call: &Call, job: String, grace: Duration, line: Value) -> Response {
+pub fn response(call: &Call, job: String, grace: Duration, line: Value) -> Result<Response> {
     let api = call.api.clone();
-    api.job_clients.lock().attach(&job);
+    api.state::<Mutex<JobClients>>()?.lock().attach(&job);
     let attachment = Attachment { api, job, grace };
     let ticks = futures::stream::repeat(()).then(|()| tokio::time::sleep(WRITE_PERIOD));
     let lines = futures::stream::iter([line]).chain(ticks.map(|()| json!({})));
-    call::json_lines(lines.inspect(move |_| {
+    Ok(call::json_lines(lines.inspect(move |_| {
         let _ = &attachment;
-    }))
+    })))
 }
 
 /// `POST /services/{id}/attach`.
-pub async fn attach(call: &Call, id: &str) -> Result<Response> {
+pub async fn attach(call: Call, id: &str) -> Result<Response> {
     let job = lookup::service(&call.api.manager()?, id).await?;
     if !needs_client(&job) {
         return Err(ApiError::invalid(format!(
@@ -86,16 +83,12 @@ pub async fn attach(call: &Call, id: &str) -> Result<Response> {
             job.name()
         )));
     }
-    Ok(response(
-        call,
-        job.id.clone(),
-        grace_period(call)?,
-        json!({"ID": job.id}),
-    ))
+    let line = json!({"ID": job.id});
+    response(&call, job.id, grace_period(&call)?, line)
 }
 
 /// `POST /services/{id}/heartbeat`. It needs no leader.
-pub fn heartbeat(call: &Call, id: &str) -> Result<Response> {
+pub async fn heartbeat(call: Call, id: &str) -> Result<Response> {
     if !call
         .api
         .swarm
@@ -107,12 +100,18 @@ pub fn heartbeat(call: &Call, id: &str) -> Result<Response> {
             "{id} is not the id of a one-off job"
         )));
     }
-    call.api.job_clients.lock().heartbeat(id, Instant::now());
+    call.api
+        .state::<Mutex<JobClients>>()?
+        .lock()
+        .heartbeat(id, Instant::now());
     Ok(call::empty(http::StatusCode::NO_CONTENT))
 }
 
-pub fn report(api: &Api) -> Report {
-    api.job_clients.lock().report(Instant::now())
+pub fn report(api: &Daemon) -> Result<Report> {
+    Ok(api
+        .state::<Mutex<JobClients>>()?
+        .lock()
+        .report(Instant::now()))
 }
 
 fn needs_client(service: &Service) -> bool {
@@ -123,22 +122,21 @@ fn needs_client(service: &Service) -> bool {
 }
 
 /// `None` for a manager that does not answer.
-async fn of_all_managers(api: &Arc<Api>, timeout: Duration) -> Result<Vec<Option<Report>>> {
+async fn of_all_managers(api: &Daemon, timeout: Duration) -> Result<Vec<Option<Report>>> {
     let view = api.swarm.view()?;
     let managers = view.nodes().filter(|it| it.role() == NodeRole::Manager);
-    let clients: Vec<_> = managers
-        .map(|it| server::client(api).of_node(&it.id))
-        .collect();
+    let own = api.program.client()?;
+    let clients: Vec<_> = managers.map(|it| own.of_node(&it.id)).collect();
     let answers = clients.into_iter().map(|client| async move {
         let answer = tokio::time::timeout(timeout, client.get("/swarm/attached-jobs")).await;
         serde_json::from_value::<Report>(answer.ok()?.ok()?).ok()
     });
     let answers = futures::future::join_all(answers).await.into_iter();
-    Ok(answers.chain([Some(report(api))]).collect())
+    Ok(answers.chain([Some(report(api)?)]).collect())
 }
 
 /// The jobs that run without a client.
-pub async fn findings(api: &Arc<Api>) -> Result<Vec<Finding>> {
+pub async fn findings(api: &Daemon) -> Result<Vec<Finding>> {
     let view = api.swarm.view()?;
     let age = |job: &Service| {
         system_time(job.meta.as_ref()?.created_at.as_ref()?)

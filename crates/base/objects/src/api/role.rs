@@ -1,4 +1,4 @@
-//! The roles of users. `engine_routes` and `routes` list what each may do.
+//! The roles of the dashboard's users and of API keys.
 
 use std::fmt;
 use std::str::FromStr;
@@ -49,31 +49,10 @@ impl fmt::Display for Role {
     }
 }
 
-/// A canonical path without the prefix that leads to the engine of another node.
-pub(crate) fn engine_path(path: &str) -> &str {
-    let Some(rest) = path.strip_prefix("nodes/") else {
-        return path;
-    };
-    rest.split_once("/engine/").map_or(path, |(_, path)| path)
-}
-
 #[cfg(test)]
 mod tests {
     use super::Role::{Admin, Operator, Viewer};
     use super::*;
-
-    #[test]
-    fn a_node_is_asked_with_the_rights_of_its_engine() {
-        assert_eq!(
-            engine_path("nodes/n1/engine/containers/json"),
-            "containers/json"
-        );
-        assert_eq!(engine_path("nodes/n1"), "nodes/n1");
-        assert_eq!(
-            engine_path("services/nodes/engine/x"),
-            "services/nodes/engine/x"
-        );
-    }
 
     #[test]
     fn roles_have_names() {

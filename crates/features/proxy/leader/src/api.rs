@@ -1,0 +1,165 @@
+//! Registers the feature, with `/routes`, `/certificates` and its checks of specs.
+
+use std::time::Duration;
+
+use http::StatusCode;
+use serde_json::{Value, json};
+use skep_api::Role::{Operator, Viewer};
+use skep_api::{
+    ApiError, Call, ChangeKind, Daemon, Feature, Finding, Response, Result, Route, ServiceChange,
+    Setup, call, lookup,
+};
+use skep_async_trait::async_trait;
+use skep_objects::skep_v1::CertificateMessage;
+use skep_objects::swarmkit::{SecretSpec, ServiceSpec};
+use skep_objects::{CERTIFICATE_LABEL, HTTP_LABEL};
+use skep_rpc::skep_v1::certificates_client::CertificatesClient;
+
+use crate::commands::CertificateCommand as Command;
+use crate::derived::domains_in_use;
+use crate::leaf::check_certificate;
+use crate::older_managers::{check_protections, ignored_protections};
+use crate::report::{ServiceNames, routes};
+use crate::service::ProxyLeader;
+
+/// An import stores each certificate by itself.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(120);
+
+const ROUTES: &[Route] = &[
+    Route::unaudited("GET routes", Viewer, |call, _| {
+        Box::pin(async move { call::ok(&routes(&call.api.swarm.view()?)) })
+    }),
+    Route::unaudited("GET routes/traffic", Viewer, |call, _| {
+        Box::pin(traffic(call))
+    }),
+    Route::unaudited("GET services/*/names", Viewer, |call, id| {
+        Box::pin(names(call, id))
+    }),
+    Route::unaudited("GET certificates", Viewer, |call, _| {
+        Box::pin(execute(call, Command::List))
+    }),
+    Route::unaudited("GET certificates/ca", Viewer, |call, _| {
+        Box::pin(execute(call, Command::Ca))
+    }),
+    Route::unaudited("GET certificates/*", Viewer, |call, name| {
+        Box::pin(execute(call, Command::Inspect(name.to_owned())))
+    }),
+    Route::audited(
+        "POST certificates/import",
+        Operator,
+        |_| "imported certificates".to_owned(),
+        |call, _| Box::pin(import(call)),
+    ),
+    Route::audited(
+        "POST certificates/*/renew",
+        Operator,
+        |it| format!("requested renewal of the certificate {}", it.name),
+        |call, name| Box::pin(execute(call, Command::Renew(name.to_owned()))),
+    ),
+    Route::audited(
+        "DELETE certificates/*",
+        Operator,
+        |it| format!("removed the certificate {}", it.name),
+        |call, name| {
+            let (name, is_forced) = (name.to_owned(), call.query.flag("force"));
+            Box::pin(execute(call, Command::Remove { name, is_forced }))
+        },
+    ),
+];
+
+#[derive(Debug)]
+pub struct ProxyFeature;
+
+#[async_trait]
+impl Feature for ProxyFeature {
+    fn routes(&self) -> &'static [Route] {
+        ROUTES
+    }
+
+    fn register(&self, setup: &mut Setup) {
+        setup.add_leader(ProxyLeader::default());
+    }
+
+    /// Refuses a protection that another manager would not apply, and warns of domains that other services keep.
+    async fn admit_service(&self, call: &Call, change: &mut ServiceChange) -> Result<()> {
+        let current = change.current.as_ref();
+        let restored = current.filter(|_| change.kind == ChangeKind::Rollback);
+        let spec = restored
+            .and_then(|it| it.previous_spec.as_ref())
+            .unwrap_or(&change.spec);
+        if let Some((name, domains)) = domains_of(spec) {
+            let view = call.api.swarm.view()?;
+            let current = current.and_then(|it| it.spec.as_ref());
+            check_protections(&view, spec, current).map_err(ApiError::invalid)?;
+            change.warnings.extend(domains_in_use(&view, name, domains));
+        }
+        Ok(())
+    }
+
+    /// Refuses a certificate that the proxy could not serve.
+    fn admit_secret(&self, spec: &SecretSpec) -> Result<()> {
+        let annotations = spec.annotations.as_ref();
+        if annotations.is_none_or(|it| !it.labels.contains_key(CERTIFICATE_LABEL)) {
+            return Ok(());
+        }
+        let explain = |why| format!("the secret has the label {CERTIFICATE_LABEL}, but {why}");
+        check_certificate(&spec.data).map_err(|why| ApiError::invalid(explain(why)))
+    }
+
+    /// An older leader does not know these.
+    async fn findings(&self, daemon: &Daemon) -> Vec<Finding> {
+        let texts = daemon.swarm.view().map(|it| ignored_protections(&it));
+        let advice = "its routes are unprotected while that manager is the leader";
+        let finding = |text| Finding::problem("versions", "swarm", text, advice);
+        texts.into_iter().flatten().map(finding).collect()
+    }
+}
+
+/// The service's name, and the value of its label.
+fn domains_of(spec: &ServiceSpec) -> Option<(&str, &str)> {
+    let annotations = spec.annotations.as_ref()?;
+    Some((&annotations.name, annotations.labels.get(HTTP_LABEL)?))
+}
+
+async fn import(mut call: Call) -> Result<Response> {
+    let body: Value = call.json().await?;
+    let invalid = || ApiError::invalid("Data must be PEM, or an acme.json");
+    let data = body["Data"].as_str().ok_or_else(invalid)?;
+    execute(call, Command::Import(data.to_owned())).await
+}
+
+async fn execute(call: Call, command: Command) -> Result<Response> {
+    call.api.manager()?;
+    let mut leader = CertificatesClient::new(call.api.leader()?);
+    let json = json!(command).to_string();
+    let answer = tokio::time::timeout(LEADER_TIMEOUT, leader.execute(CertificateMessage { json }))
+        .await
+        .map_err(|_| ApiError::unavailable("the leader does not answer"))?
+        .map_err(|status| match status.code() {
+            tonic::Code::InvalidArgument => ApiError::invalid(status.message()),
+            tonic::Code::NotFound => ApiError::not_found(status.message()),
+            _ => status.into(),
+        })?;
+    if matches!(command, Command::Remove { .. }) {
+        return Ok(call::empty(StatusCode::NO_CONTENT));
+    }
+    let answer = serde_json::from_str::<Value>(&answer.get_ref().json);
+    call::ok(&answer.map_err(|error| ApiError::internal(error.to_string()))?)
+}
+
+/// A service's domains, with their certificates.
+async fn names(call: Call, id: &str) -> Result<Response> {
+    let found = lookup::service(&call.api.manager()?, id).await?;
+    call::ok(&ServiceNames::of(&call.api.swarm.view()?, &found.id))
+}
+
+/// The counters of this node's proxy. There are none where it does not run.
+async fn traffic(call: Call) -> Result<Response> {
+    let socket = call.api.engine.config().exec_root.join(skep_proxy::SOCKET);
+    let ask = move || skep_proxy::Control::connect(&socket)?.send(&skep_proxy::Command::Traffic);
+    match tokio::task::spawn_blocking(ask).await {
+        Ok(Ok(skep_proxy::Reply::Traffic(traffic))) => call::ok(&traffic),
+        Ok(Err(skep_proxy::ControlError::Connect(..))) => call::ok(&json!({})),
+        _ => Err(ApiError::unavailable("the reverse proxy does not answer")),
+    }
+}

@@ -1,0 +1,79 @@
+//! The parts of the daemon that the routes of features use.
+
+use std::fmt::Debug;
+use std::sync::Arc;
+
+use skep_async_trait::async_trait;
+use skep_client::{CliError, Client};
+use skep_engine::Engine;
+use skep_image::{Images, RegistryAuth};
+use skep_node::SwarmNode;
+use tokio_util::sync::CancellationToken;
+use tonic::transport::Channel;
+
+use crate::control::Manager;
+use crate::error::{ApiError, Result};
+
+/// What only the assembled program can provide.
+#[async_trait]
+pub trait Program: Debug + Send + Sync {
+    /// A client of this process's own API. An error while the daemon starts.
+    fn client(&self) -> Result<Client, CliError>;
+
+    /// The current values, which a reload may change.
+    fn settings(&self) -> Settings;
+
+    /// Records an action that the leader took by itself.
+    async fn audit(&self, what: String, result: String);
+}
+
+/// The daemon's settings that features read.
+#[derive(Debug, Clone, Copy)]
+pub struct Settings {
+    pub prefer_local_images: bool,
+    pub allows_remote_upgrade: bool,
+    pub stop_containers: bool,
+}
+
+#[derive(Debug)]
+pub struct Daemon {
+    pub engine: Engine,
+    pub swarm: SwarmNode,
+    pub program: Arc<dyn Program>,
+    /// Cancelled when the daemon begins to shut down.
+    pub stopping: CancellationToken,
+    pub(crate) state: http::Extensions,
+}
+
+impl Daemon {
+    /// The control API, or why this node has none.
+    pub fn manager(&self) -> Result<Manager> {
+        Ok(self.swarm.control()?)
+    }
+
+    /// A gRPC channel to this node's manager, which forwards calls to the leader.
+    pub fn leader(&self) -> Result<Channel> {
+        let channel = skep_rpc::connect_local(&self.swarm.local_dialer()?);
+        channel.map_err(|error| ApiError::unavailable(error.to_string()))
+    }
+
+    pub fn images(&self) -> &Images {
+        self.engine.images()
+    }
+
+    /// Credentials to read an image with: the client's, or else those that the swarm has for its registry.
+    pub fn pull_auth(&self, given: RegistryAuth, image: &str) -> RegistryAuth {
+        if !given.is_empty() {
+            return given;
+        }
+        let known = self.swarm.registry_credentials(image);
+        known.map_or(given, |it| RegistryAuth::decode(&it).unwrap_or_default())
+    }
+
+    /// The state that a feature has added at its registration.
+    pub fn state<T: Send + Sync + 'static>(&self) -> Result<Arc<T>> {
+        let missing =
+            || ApiError::internal(format!("{} is not registered", std::any::type_name::<T>()));
+        self.state.get().cloned().ok_or_else(missing)
+    }
+}

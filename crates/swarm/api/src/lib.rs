@@ -1,0 +1,26 @@
+//! What the routes of the Engine API share. Docker's routes are in the crate `skep`, and a [`Feature`] adds its own.
+
+pub mod call;
+mod control;
+mod daemon;
+pub mod error;
+mod feature;
+pub mod lookup;
+pub mod query;
+mod route;
+pub mod secret_variables;
+pub mod tunnel;
+pub mod upload;
+mod version;
+
+pub use call::{Call, Response};
+pub use control::Manager;
+pub use daemon::{Daemon, Program, Settings};
+pub use error::{ApiError, Result};
+pub use feature::{ChangeKind, Feature, ServiceChange, Setup};
+pub use route::Route;
+pub use skep_node::Finding;
+pub use skep_objects::api::role::Role;
+#[doc(hidden)]
+pub use tonic;
+pub use version::ApiVersion;
