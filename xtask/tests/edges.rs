@@ -1,12 +1,19 @@
-//! The edges between crates are those of ARCHITECTURE.md, and no others.
+//! Dependencies follow the rule in ARCHITECTURE.md.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-/// Programs that try the other crates, and so may use any of them.
-const TRIAL_PROGRAMS: [&str; 2] = ["skep-bench", "skep-fuzz"];
+/// The other folders that a folder of `crates`, or a feature, may use.
+const ALLOWED: [(&str, &[&str]); 6] = [
+    ("engine", &["base"]),
+    ("clients", &["base"]),
+    ("swarm", &["base", "engine"]),
+    ("features", &["base", "engine", "swarm", "clients"]),
+    ("skep", &["base", "engine", "swarm", "clients", "features"]),
+    ("backup", &["replication"]),
+];
 
 fn metadata() -> serde_json::Value {
     let output = Command::new(env!("CARGO"))
@@ -46,69 +53,43 @@ fn what_is_published_depends_on_nothing_that_is_not() {
     }
 }
 
-/// The list in ARCHITECTURE.md: the crates with their levels, and the crates that they use.
-fn listed_edges() -> BTreeMap<String, (u32, BTreeSet<String>)> {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../ARCHITECTURE.md");
-    let text = std::fs::read_to_string(path).unwrap();
-    let section = text.split("\n## Allowed edges\n").nth(1).unwrap();
-    let list = section.split("```").nth(1).unwrap();
-    let full_name = |name: &str| match name.trim() {
-        "skep" => "skep".to_owned(),
-        name => format!("skep-{name}"),
-    };
-    let edges = list.lines().filter(|line| !line.is_empty()).map(|line| {
-        let (user, used) = line.split_once("->").unwrap();
-        let (level, user) = user.trim().split_once(' ').unwrap();
-        let used = used.split(',').filter(|name| !name.trim().is_empty());
-        let used = used.map(full_name).collect();
-        (full_name(user), (level.parse().unwrap(), used))
-    });
-    edges.collect()
-}
-
 #[test]
-fn crates_use_exactly_the_crates_that_the_architecture_lists() {
+fn dependencies_between_folders_run_one_way() {
     let metadata = metadata();
-    let mut listed = listed_edges();
+    let root = Path::new(metadata["workspace_root"].as_str().unwrap()).join("crates");
+    // The folder, and the one in it: that of the feature.
+    let folders = |path: &serde_json::Value| {
+        let mut parts = Path::new(path.as_str()?).strip_prefix(&root).ok()?.iter();
+        Some((
+            parts.next()?.to_str()?.to_owned(),
+            parts.next()?.to_str()?.to_owned(),
+        ))
+    };
+    let mut found = BTreeSet::new();
     for package in metadata["packages"].as_array().unwrap() {
-        let name = package["name"].as_str().unwrap();
-        let edges: BTreeSet<String> = package["dependencies"]
-            .as_array()
-            .unwrap()
-            .iter()
-            // Tests may look wider than the code they test.
-            .filter(|dependency| dependency["kind"].as_str() != Some("dev"))
-            .filter_map(|dependency| dependency["name"].as_str())
-            .filter(|dependency| {
-                dependency.starts_with("skep") && *dependency != "skep-async-trait"
-            })
-            .map(str::to_owned)
-            .collect();
-        if TRIAL_PROGRAMS.contains(&name) {
+        let Some(from) = folders(&package["manifest_path"]) else {
             continue;
-        }
-        let listed = listed.remove(name).map(|(_, used)| used);
-        assert_eq!(
-            edges,
-            listed.unwrap_or_default(),
-            "what {name} uses, and what ARCHITECTURE.md says"
-        );
-    }
-    assert!(listed.is_empty(), "no such crates: {:?}", listed.keys());
-}
-
-#[test]
-fn crates_use_only_crates_of_lower_levels() {
-    let listed = listed_edges();
-    for (name, (level, used)) in &listed {
-        for other in used {
-            let (other_level, _) = &listed[other];
+        };
+        let dependencies = package["dependencies"].as_array().unwrap().iter();
+        for dependency in dependencies.filter(|it| it["kind"] != "dev" && it["path"].is_string()) {
+            let to = folders(&dependency["path"]).unwrap_or_default();
+            let edge = match (&*from.0, &*to.0) {
+                ("features", "features") => (&*from.1, &*to.1),
+                edge => edge,
+            };
+            let allowed = ALLOWED
+                .iter()
+                .find(|it| it.0 == edge.0 && it.1.contains(&edge.1));
             assert!(
-                other_level < level,
-                "{name} ({level}) -> {other} ({other_level})"
+                edge.0 == edge.1 || allowed.is_some(),
+                "{} must not use {}",
+                package["name"],
+                dependency["name"]
             );
+            found.extend(allowed);
         }
     }
+    assert_eq!(found, BTreeSet::from(ALLOWED));
 }
 
 /// The modules of the program in the order in which they build on each other.
