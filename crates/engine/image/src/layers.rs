@@ -266,7 +266,7 @@ pub(super) fn refused(refusal: UnpackError) -> ImageError {
             what: "read layer",
             source,
         },
-        UnpackError::Entry(path, why) => {
+        UnpackError::Entry(path, why) | UnpackError::Overwrite(path, why) => {
             ImageError::BadLayer(format!("layer entry {}: {why}", path.display()))
         }
         UnpackError::Io(path, source) => ImageError::io("unpack", path)(source),

@@ -29,6 +29,9 @@ pub enum OidcError {
     /// The provider refused, or the user cancelled at its page.
     #[error("the OpenID provider refused the login: {0}")]
     Refused(String),
+    /// The error code `invalid_client` of RFC 6749.
+    #[error("the OpenID provider refused the login: {0}")]
+    InvalidClient(String),
     /// The callback belongs to no login that started here, or came too late.
     #[error("the login has expired or was not started here: try again")]
     UnknownLogin,
@@ -190,7 +193,7 @@ impl Provider {
         if methods.is_none_or(|all| all.iter().any(|method| method == "client_secret_basic")) {
             let answer = fetch_json(request(form.clone()).basic_auth(&client, Some(&secret))).await;
             match answer {
-                Err(OidcError::Refused(why)) if why.contains("invalid_client") => {}
+                Err(OidcError::InvalidClient(_)) => {}
                 answer => return answer,
             }
         }
@@ -229,7 +232,11 @@ async fn fetch_json<T: DeserializeOwned>(request: reqwest::RequestBuilder) -> Re
     }
     if !status.is_success() {
         let text: String = String::from_utf8_lossy(&bytes).chars().take(200).collect();
-        return Err(OidcError::Refused(format!("{status} {text}")));
+        let body: serde_json::Value = serde_json::from_slice(&bytes).unwrap_or_default();
+        return Err(match body["error"] == "invalid_client" {
+            true => OidcError::InvalidClient(format!("{status} {text}")),
+            false => OidcError::Refused(format!("{status} {text}")),
+        });
     }
     serde_json::from_slice(&bytes).map_err(|error| OidcError::NotAccepted(error.to_string()))
 }

@@ -134,9 +134,7 @@ fn unpack(body: impl Read, target: &Path, rules: CopyRules) -> Result<()> {
         UnpackError::Io(_, error) if error.kind() == std::io::ErrorKind::ReadOnlyFilesystem => {
             EngineError::not_allowed(READ_ONLY_MOUNT)
         }
-        UnpackError::Entry(_, why) if why.starts_with("cannot overwrite") => {
-            EngineError::invalid(why)
-        }
+        UnpackError::Overwrite(_, why) => EngineError::invalid(why),
         refusal => wrong(&refusal),
     })
 }

@@ -17,6 +17,7 @@ pub(super) const WHITEOUT: &str = ".wh.";
 pub(super) const OPAQUE: &str = ".wh..wh..opq";
 
 pub(super) enum EntryError {
+    Overwrite(String),
     Refused(String),
     Io(io::Error),
 }

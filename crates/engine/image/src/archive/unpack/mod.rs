@@ -23,6 +23,9 @@ pub enum UnpackError {
     /// It contains an entry that is refused.
     #[error("{path}: {why}", path = .0.display(), why = .1)]
     Entry(PathBuf, String),
+    /// An entry would replace a directory with something else, or the reverse.
+    #[error("{path}: {why}", path = .0.display(), why = .1)]
+    Overwrite(PathBuf, String),
     /// The file system refuses it.
     #[error("{path}: {source}", path = .0.display(), source = .1)]
     Io(PathBuf, #[source] io::Error),

@@ -45,6 +45,7 @@ impl Target {
         while let Some(entry) = archive.next().map_err(UnpackError::Stream)? {
             let applied = self.apply_one(&mut archive, &entry);
             let bytes = applied.map_err(|refused| match refused {
+                EntryError::Overwrite(why) => UnpackError::Overwrite(entry.path.clone(), why),
                 EntryError::Refused(why) => UnpackError::Entry(entry.path.clone(), why),
                 EntryError::Io(source) => UnpackError::Io(entry.path.clone(), source),
             })?;
@@ -203,7 +204,7 @@ impl Target {
             false => ("directory", "non-directory"),
         };
         let (path, base) = (path.display(), self.base.display());
-        Err(EntryError::Refused(format!(
+        Err(EntryError::Overwrite(format!(
             "cannot overwrite {what} \"/{path}\" with {by} \"/{base}\""
         )))
     }
