@@ -150,7 +150,7 @@ impl<F: FnMut(Stat) -> Result<(), TransferError>> Walk<'_, F> {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
             Err(error) => return Err(TransferError::File(path.to_owned(), error)),
         };
-        let kind = FileType::from_raw_mode(stat.mode());
+        let kind = mode::kind_of(stat.mode());
         if kind == FileType::Socket || !is_sent && kind != FileType::Directory {
             return Ok(());
         }
@@ -216,8 +216,8 @@ impl<F: FnMut(Stat) -> Result<(), TransferError>> Walk<'_, F> {
             },
             mod_time: nanoseconds(stat.mtime(), stat.mtime_nsec()),
             linkname: link,
-            devmajor: device(rustix::fs::major(stat.rdev())),
-            devminor: device(rustix::fs::minor(stat.rdev())),
+            devmajor: device(rustix::fs::major(stat.rdev() as _)),
+            devminor: device(rustix::fs::minor(stat.rdev() as _)),
             xattrs: super::send::attributes(path, kind),
         })
     }

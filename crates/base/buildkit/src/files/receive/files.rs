@@ -3,12 +3,12 @@
 use std::fs::File;
 use std::io::{Result, Write as _};
 use std::os::fd::OwnedFd;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 
-use rustix::fs::{self, AtFlags, FileType, Mode, OFlags, ResolveFlags};
+use rustix::fs::{self, AtFlags, FileType, Mode, OFlags};
 use rustix::io::Errno;
 
-use super::open_folder::times;
+use super::open_folder::{open_folder, times};
 use crate::files::Stat;
 use crate::files::mode::from_go;
 
@@ -55,23 +55,21 @@ impl RequestedFile {
 }
 
 pub(super) fn open_below(root: &OwnedFd, path: &Path, flags: OFlags) -> Result<OwnedFd> {
-    let within = ResolveFlags::BENEATH | ResolveFlags::NO_SYMLINKS;
-    let path = if path.as_os_str().is_empty() {
-        Path::new(".")
-    } else {
-        path
-    };
-    let mode = match flags.contains(OFlags::CREATE) {
-        true => Mode::RUSR | Mode::WUSR,
-        false => Mode::empty(),
-    };
-    Ok(fs::openat2(
-        root,
-        path,
-        flags | OFlags::CLOEXEC,
-        mode,
-        within,
-    )?)
+    let names = path.components().map(|part| match part {
+        Component::Normal(name) => Ok(name),
+        _ => Err(Errno::XDEV),
+    });
+    let mut names = names.collect::<rustix::io::Result<Vec<_>>>()?;
+    let last = names.pop().unwrap_or(".".as_ref());
+    let mut parent = None;
+    for name in names {
+        parent = Some(open_folder(parent.as_ref().unwrap_or(root), name)?);
+    }
+    let (parent, flags) = (
+        parent.as_ref().unwrap_or(root),
+        flags | OFlags::NOFOLLOW | OFlags::CLOEXEC,
+    );
+    Ok(fs::openat(parent, last, flags, Mode::RUSR | Mode::WUSR)?)
 }
 
 /// Creates a hard link to an existing file.
@@ -79,7 +77,7 @@ pub(super) fn link_below(root: &OwnedFd, path: &Path, target: &Path) -> Result<(
     let parts = |path: &Path| {
         let name = path.file_name().ok_or(Errno::INVAL)?.to_owned();
         let folder = path.parent().unwrap_or(Path::new(""));
-        let flags = OFlags::PATH | OFlags::DIRECTORY;
+        let flags = OFlags::RDONLY | OFlags::DIRECTORY;
         Result::Ok((open_below(root, folder, flags)?, name))
     };
     let (to, name) = parts(path)?;

@@ -114,15 +114,27 @@ impl OpenFolder {
             if kind == FileType::Symlink {
                 fs::symlinkat(OsStr::from_bytes(&stat.linkname), &self.fd, name)?;
             } else {
-                let part = |number: i64| u32::try_from(number).unwrap_or_default();
-                let device = fs::makedev(part(stat.devmajor), part(stat.devminor));
-                fs::mknodat(&self.fd, name, kind, Mode::from_raw_mode(mode), device)?;
+                create_node(&self.fd, name, stat)?;
                 fs::chmodat(&self.fd, name, Mode::from_raw_mode(mode), AtFlags::empty())?;
             }
             fs::utimensat(&self.fd, name, &times(stat), AtFlags::SYMLINK_NOFOLLOW)
         };
         make().map_err(|error| TransferError::File(self.path.join(name), error.into()))
     }
+}
+
+/// Creates a FIFO or a device.
+#[cfg(target_os = "linux")]
+fn create_node(at: &OwnedFd, name: &OsStr, stat: &Stat) -> Result<(), Errno> {
+    let (kind, mode) = from_go(stat.mode);
+    let part = |number: i64| u32::try_from(number).unwrap_or_default();
+    let device = fs::makedev(part(stat.devmajor), part(stat.devminor));
+    fs::mknodat(at, name, kind, Mode::from_raw_mode(mode), device)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn create_node(_: &OwnedFd, _: &OsStr, _: &Stat) -> Result<(), Errno> {
+    Err(Errno::NOTSUP)
 }
 
 /// Opens a folder that is not a symbolic link.
