@@ -63,6 +63,22 @@ fn killed_shims_and_vanished_cgroups_and_mounts_are_lived_through() {
     crate::hardship::assert_no_leaks(&mut lab);
 }
 
+#[test]
+fn a_container_whose_shim_state_is_unreadable_survives_a_restart() {
+    let mut lab = one_host();
+    let host = &mut lab.hosts[0];
+    let id = run(host, "db", json!({}));
+    let pid = state(host, &id)["Pid"].to_string();
+    host.kill();
+    let file = host.exec_root().join(format!("containers/{id}/state.json"));
+    assert!(file.exists());
+    fs::write(file, "{").unwrap();
+    host.start().unwrap();
+    assert_eq!(state(host, &id)["Status"], "running");
+    assert!(Path::new("/proc").join(pid).exists());
+    ask(host, "DELETE", "/containers/db?force=1", None, 204);
+}
+
 fn vanished_cgroups_are_lived_through(host: &Host) {
     // Its processes are moved out of the cgroups, and the cgroups removed.
     let strayed = run(host, "strayed", json!({}));

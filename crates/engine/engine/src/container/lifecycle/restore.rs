@@ -176,8 +176,11 @@ impl Lifecycle {
     ) {
         let shim = ShimState::load(&container.bundle).ok().flatten();
         // A container that was created but not started belongs to a start that the last daemon did not
-        // finish.
-        if shim.as_ref().is_none_or(|shim| shim.started_at.is_none()) {
+        // finish. If the shim's state cannot be read, the container's own record decides.
+        if !shim
+            .as_ref()
+            .map_or(container.state().running, |it| it.started_at.is_some())
+        {
             crate::container::shim::spawn::abandon(&container.bundle).await;
             let _ = shared_memory::remove_bundle(&container.bundle);
             self.leave_unrecorded_network(container).await;
