@@ -39,8 +39,8 @@ impl Records {
         let ids = entries.flatten().map(|entry| entry.file_name());
         let ids = ids.filter_map(|name| name.into_string().ok());
         let read = |id: String| {
-            let bytes = std::fs::read(self.0.join(&id)).ok()?;
-            let record = VolumeAssignment::decode(&*bytes).ok();
+            let bytes = std::fs::read(self.0.join(&id)).ok();
+            let record = bytes.and_then(|it| VolumeAssignment::decode(&*it).ok());
             if record.as_ref().is_none_or(|record| record.id != id) {
                 error!(path = %id, "record of a mounted cluster volume is damaged");
                 return None;

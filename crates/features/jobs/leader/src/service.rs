@@ -72,7 +72,7 @@ impl WriteHooks for Jobs {
 
 impl ReadHooks for Jobs {
     fn has_pending_update(&self, view: &View, service: &str) -> bool {
-        HookState::load(view, service).is_ok_and(|it| it.pending.is_some())
+        !HookState::load(view, service).is_ok_and(|it| it.pending.is_none())
     }
 
     fn describe_service(&self, view: &View, service: &mut Service) {

@@ -173,7 +173,7 @@ impl Group {
         };
         let is_used = || {
             volumes().any(|it| tasks_with(view, it, &node.id).next().is_some())
-                || DataMove::all(view).flatten().any(is_rival)
+                || DataMove::all(view).any(|it| it.map_or(true, is_rival))
         };
         let can_receive = node.supports(Capability::LocalData)
             && matches!(Inventory::of(view, &node.id), Ok(Some(_)));
