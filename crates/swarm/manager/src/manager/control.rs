@@ -221,3 +221,18 @@ forward! {
     list_volumes(ListVolumesRequest) -> ListVolumesResponse;
     remove_volume(RemoveVolumeRequest) -> RemoveVolumeResponse;
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_refusals_of_released_leaders_are_recognised() {
+        let is_repeated = |text| was_not_taken(&Status::unavailable(text));
+        assert!(is_repeated("this manager is not the leader of the swarm"));
+        assert!(is_repeated(
+            "leadership is being transferred to another manager"
+        ));
+        assert!(!is_repeated("leadership was lost"));
+    }
+}
