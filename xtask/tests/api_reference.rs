@@ -1,7 +1,7 @@
 //! `docs/manual/api.md` lists exactly the routes that skep serves and Docker does not.
 //!
-//! The routes are read from the dashboard's source. It assigns a role to every route of the engine, and its own tests
-//! compare that list with the engine's routers.
+//! The routes are read from the features' `api` modules, and from the dashboard's source. That assigns a role to every
+//! other route, and its own tests compare that list with the engine's routers.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -51,6 +51,13 @@ fn the_reference_lists_every_route_that_docker_lacks() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let mut source = String::new();
     read_sources(&root.join("crates/clients/dashboard/src"), &mut source);
+    for feature in fs::read_dir(root.join("crates/features")).unwrap() {
+        for part in fs::read_dir(feature.unwrap().path()).unwrap() {
+            let files =
+                ["src/api.rs", "src/api/mod.rs"].map(|it| part.as_ref().unwrap().path().join(it));
+            source.extend(files.iter().flat_map(fs::read_to_string));
+        }
+    }
     let mut served = served(&source);
     served.retain(|route| !is_dockers(route));
     let documented = documented(&fs::read_to_string(root.join("docs/manual/api.md")).unwrap());

@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 use skep_client::{Client, Dialer, Endpoint};
 use skep_objects::api::role::Role::{self, Admin, Operator, Viewer};
+use skep_objects::api::route::RoutePolicy;
 
 use crate::routes::PAGE_ROUTES;
 use crate::users::{self, User};
@@ -50,6 +51,15 @@ fn engine_answer(path: &str) -> Value {
 
 impl Fixture {
     fn new() -> Self {
+        let names = ["GET feature/**/json", "POST feature/*", "PUT feature"];
+        let policy = |(name, role)| RoutePolicy {
+            name,
+            role,
+            audit: None,
+            audits_body: false,
+            operation: "",
+        };
+        crate::set_feature_routes(names.into_iter().zip(ROLES).map(policy));
         let received: Arc<Mutex<Vec<String>>> = Arc::default();
         let log = received.clone();
         let engine = hyper::service::service_fn(move |request: Request<Incoming>| {
@@ -138,6 +148,7 @@ fn every_route_of_the_engine_has_a_role() {
     let (routes, first_segments) = engine_source::routes();
     let listed = engine_routes::all()
         .map(|(route, _)| route)
+        .filter(|route| !route.contains(" feature"))
         .chain([engine_routes::OTHER_NODE]);
     let listed: BTreeSet<String> = listed.map(|route| route.replace("**", "*")).collect();
     let missing: Vec<_> = routes.difference(&listed).collect();
