@@ -72,9 +72,10 @@ impl DryRun<'_> {
             } else if let Err(error) =
                 effects::add(self.context, &mut changes, spec.clone(), &deployed).await
             {
-                warnings.push(format!(
-                    "the tasks and data of {name} were not checked: {error}"
-                ));
+                warnings.push(match error.status {
+                    Some(400) => format!("the manager would refuse {name}: {}", error.reason()),
+                    _ => format!("the tasks and data of {name} were not checked: {error}"),
+                });
             }
         }
         Ok((warnings, changes))
