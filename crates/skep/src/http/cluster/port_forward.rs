@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use skep_objects::capabilities::Capability;
 use skep_objects::swarmkit::task_status::RuntimeStatus;
 use skep_objects::swarmkit::{Task, TaskState};
 use skep_store::StoreObject as _;
@@ -10,7 +11,7 @@ use skep_store::StoreObject as _;
 use super::lookup;
 use crate::http::call::{self, Call, Response};
 use crate::http::error::{ApiError, Result};
-use crate::http::{attach, audit, port_forward, server};
+use crate::http::{attach, port_forward, server};
 
 const MAX_ATTEMPTS: usize = 5;
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -53,13 +54,17 @@ pub async fn to_service(call: Call, id: &str) -> Result<Response> {
         let connecting = engine.upgrade(&path, "tcp", &[], skep_client::empty());
         let cause = match tokio::time::timeout(ATTEMPT_TIMEOUT, connecting).await {
             Ok(Ok(stream)) => return Ok(attach::relay(call, stream)),
-            Ok(Err(error)) if error.reason() == ApiError::no_route().message => {
-                "that node needs a newer skep".to_owned()
-            }
             Ok(Err(error)) => error.reason().to_owned(),
             Err(_) => "that node does not answer".to_owned(),
         };
         let view = call.api.swarm.view()?;
+        let cause = match view
+            .node(node)
+            .is_some_and(|it| it.lacks(Capability::Operations))
+        {
+            true => "that node needs a newer skep",
+            false => &cause,
+        };
         let description = view.node(node).and_then(|it| it.description.as_ref());
         let name = description.map_or(node, |it| &it.hostname);
         reason = format!("the task on {name} is not available: {cause}");
