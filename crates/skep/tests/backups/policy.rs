@@ -34,7 +34,7 @@ services:
   db:
     image: busybox
     command: sleep 1000
-    volumes: ['data:/data:ro']
+    volumes: ['data:/data']
     deploy:
       placement: {{constraints: [node.hostname == host4, node.role == {role}]}}
       update_config: {{order: start-first}}

@@ -93,7 +93,7 @@ fn a_node_can_be_turned_off_when_its_drain_returns() {
         "db",
     ];
     let warning = cluster.hosts[0].docker(&order).stderr;
-    assert!(warning.contains("the old task stops first"), "{warning}");
+    assert!(warning.contains("two tasks write to db-data"), "{warning}");
     let target = writers.await_restart(|| {
         skep(&cluster.hosts[0], "node update --availability drain host4");
         cluster.hosts[HOST4].lose_power();

@@ -88,7 +88,7 @@ fn explain(status: Status) -> ApiError {
     }
 }
 
-/// Says that `start-first` does not apply to this service.
+/// Only a warning, because web services rely on this order to update without downtime.
 fn order_warning(call: &Call, spec: &ServiceSpec) -> Option<String> {
     let mut configs = spec.update.iter().chain(&spec.rollback);
     configs.find(|it| it.order() == UpdateOrder::StartFirst)?;
@@ -99,7 +99,7 @@ fn order_warning(call: &Call, spec: &ServiceSpec) -> Option<String> {
     let view = call.api.swarm.view().ok()?;
     let source = skep_manager::local_data::single_writer_source(&view, &service)?;
     Some(format!(
-        "the old task stops first despite start-first, because two tasks that write to {source} could corrupt it. \
-         To update without a pause, mount it read-only or run 2 replicas"
+        "with start-first, two tasks write to {source} during an update, which corrupts most databases. \
+         For a database, use stop-first"
     ))
 }

@@ -206,8 +206,7 @@ impl DataSlot {
     }
 }
 
-/// A local volume or directory that only one task of the service writes. Such a task stops before its replacement starts,
-/// whatever the update order, because two processes on the same files corrupt a database.
+/// A local volume or directory that only one task of the service writes. `start-first` adds a second writer.
 #[must_use]
 pub fn single_writer_source(view: &View, service: &Service) -> Option<String> {
     let is_single = replicas(service)? <= 1;

@@ -17,7 +17,7 @@ use super::service::{self, Mode};
 use super::{restart, slot, update};
 use crate::clock::MonotonicTime;
 use crate::data_location::data_move::DataMove;
-use crate::data_location::slot::{DataSlot, single_writer_source};
+use crate::data_location::slot::DataSlot;
 use crate::pass::Pass;
 use crate::scheduler::cluster_mounts;
 
@@ -52,7 +52,6 @@ fn is_movable(service: &Service, task: &Task, view: &View) -> bool {
         // The second task could not have these volumes.
         && cluster_mounts(task, view).is_empty()
         && !DataSlot::of_task(view, task).is_some_and(|it| it.uses[0].is_required)
-        && single_writer_source(view, service).is_none()
         && !DataMove::keeps(view, task)
 }
 

@@ -18,7 +18,7 @@ use skep_objects::swarmkit::{
     update_status::UpdateState,
 };
 use skep_objects::timestamp::duration;
-use skep_store::{TxError, View};
+use skep_store::TxError;
 
 pub use self::progress::UpdateProgress;
 use super::data_moves;
@@ -27,7 +27,6 @@ use super::restart::StartWindow;
 use super::service::{self, Mode};
 use super::slot::{self, SlotKey, Tasks};
 use crate::clock::MonotonicTime;
-use crate::data_location::slot::single_writer_source;
 use crate::pass::Pass;
 use crate::volumes::replicated::update_blocker;
 
@@ -66,7 +65,7 @@ pub(crate) struct Config {
 }
 
 impl Config {
-    fn of(service: &Service, view: &View) -> Self {
+    fn of(service: &Service) -> Self {
         let is_rollback = matches!(
             state(service),
             UpdateState::RollbackStarted
@@ -98,10 +97,7 @@ impl Config {
                 .map_or(DEFAULT_MONITOR_PERIOD, duration),
             max_failure_ratio: config.max_failure_ratio,
             on_failure: config.failure_action(),
-            order: match single_writer_source(view, service) {
-                Some(_) => UpdateOrder::StopFirst,
-                None => config.order(),
-            },
+            order: config.order(),
             is_rollback,
         }
     }
@@ -143,7 +139,7 @@ pub fn advance(
     if wait_for_copy(pass, &service)? {
         return Ok((None, Vec::new(), None));
     }
-    let config = Config::of(&service, pass.tx);
+    let config = Config::of(&service);
     let mut progress = match progress.filter(|progress| progress.is_of(&service)) {
         Some(progress) => progress,
         None => UpdateProgress::resumed(&service, mode, &outdated, &config, pass),

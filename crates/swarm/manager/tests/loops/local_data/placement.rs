@@ -178,47 +178,31 @@ fn start_first(spec: &mut ServiceSpec, readonly: bool) {
     task.container_spec_mut().unwrap().mounts[0].readonly = readonly;
 }
 
-/// The tasks of the first slot that were told to run, and have not stopped.
-fn count_writers(sim: &Sim) -> usize {
-    let tasks = sim.tasks("db").into_iter().filter(|it| it.slot == 1);
-    tasks
-        .filter(|it| it.desired_state() >= TaskState::Running && !it.has_stopped())
-        .count()
-}
-
 #[test]
-fn start_first_never_adds_a_writer_to_data_that_has_only_one() {
+fn data_with_a_single_writer_is_recognised() {
     for (source, replicas, readonly, expected) in [
-        ("data", 1, false, 1),
-        ("/srv/data", 1, false, 1),
-        ("data-{{.Task.Slot}}", 2, false, 1),
-        ("data", 2, false, 2),
-        ("data", 1, true, 2),
-        ("/var/run/docker.sock", 1, false, 2),
+        ("data", 1, false, true),
+        ("/srv/data", 1, false, true),
+        ("data-{{.Task.Slot}}", 2, false, true),
+        ("data", 2, false, false),
+        ("data", 1, true, false),
+        ("/var/run/docker.sock", 1, false, false),
     ] {
         let mut sim = swarm();
         create(&mut sim, "db", source, |it| {
             start_first(it, readonly);
             scale(it, replicas);
         });
-        sim.advance(MINUTE);
-        let before = sim.live_ids("db");
-        sim.update_service("db", force);
-        let mut most = 0;
-        for _ in 0..40 {
-            sim.pass();
-            most = most.max(count_writers(&sim));
-            sim.agents_step();
-        }
-        assert_eq!(most, expected, "{source} {replicas} {readonly}");
-        assert!(sim.live_ids("db").is_disjoint(&before));
+        let view = sim.view();
+        let found = local_data::single_writer_source(&view, view.service("db").unwrap());
+        assert_eq!(found.is_some(), expected, "{source} {replicas} {readonly}");
     }
 }
 
 #[test]
 fn start_first_stops_first_if_both_tasks_do_not_fit_on_the_node() {
     let mut sim = database(|spec| {
-        start_first(spec, true);
+        start_first(spec, false);
         let mut port = PortConfig {
             target_port: 1,
             published_port: 1,
