@@ -9,6 +9,7 @@ mod damage;
 mod full_disk;
 mod full_manager;
 mod ingress_subnet;
+mod missed_start;
 mod networks;
 mod open_files;
 mod random;

@@ -135,6 +135,9 @@ impl Lifecycle {
         } else {
             None
         };
+        if matches!(found, Some(ShimStatus::Ended(_))) && !container.state().running {
+            record_missed_start(container);
+        }
         match found {
             Some(ShimStatus::Running(stream)) => {
                 self.adopt_running_container(container, Some(stream)).await
@@ -306,4 +309,18 @@ fn is_due(container: &Container) -> bool {
                 state.exit_code,
             )
     })
+}
+
+/// A program may have run to its end although the last daemon died before it recorded the start. Without that record, a
+/// job would be started a second time.
+fn record_missed_start(container: &Arc<Container>) {
+    let has_run =
+        matches!(ShimState::load(&container.bundle), Ok(Some(shim)) if shim.started_at.is_some());
+    if let Some(begun) = RunState::load_copy(&container.bundle)
+        && has_run
+        && begun.starts > container.state().starts
+        && let Err(error) = container.change_state(|state| *state = begun)
+    {
+        tracing::warn!(container.id = %container.id, %error, "writing the state of a container failed");
+    }
 }
