@@ -119,6 +119,12 @@ impl Value {
         self
     }
 
+    /// Whether a concatenation has this address among its fields.
+    pub fn has_ip(&self, ip: IpAddr) -> bool {
+        let ip = Value::ip(ip).bytes;
+        self.bytes.windows(ip.len()).step_by(4).any(|it| it == ip)
+    }
+
     /// A value read from the kernel.
     pub(super) fn read(bytes: &[u8]) -> Value {
         Value {

@@ -5,13 +5,14 @@ use std::net::IpAddr;
 
 use skep_netlink::Protocol;
 use skep_netlink::conntrack::Flow;
-use skep_netlink::nft::{Element, Transaction};
+use skep_netlink::nft::{Element, ExistingElement, Transaction};
 
 use super::LocalNetworks;
-use crate::endpoint::AttachedEndpoint;
+use crate::endpoint::{AttachedEndpoint, EndpointSpec};
 use crate::error::NetError;
 use crate::firewall::{LINKED, OPEN, PUBLISH, PUBLISH_ANY, TRUSTED};
 use crate::host_namespace::HostNamespace;
+use crate::interface_names::peer_name;
 use crate::publish::{
     OpenPort, PortMapping, PublishedPort, Reach, change_open_ports, change_published,
 };
@@ -166,6 +167,48 @@ impl LocalNetworks {
 
     /// Removes the ports of an earlier run that have not been published or opened since.
     pub fn sweep_ports(&mut self, host: &mut HostNamespace) -> Result<(), NetError> {
+        self.remove_unknown_ports(host, |_| true)?;
+        self.ports_are_known = true;
+        Ok(())
+    }
+
+    /// Removes the ports of an earlier run that lead to the addresses of a new endpoint. Their container ended while
+    /// the daemon was down, and until the sweep its clients would reach the new container.
+    pub fn reclaim_addresses(
+        &mut self,
+        host: &mut HostNamespace,
+        spec: &EndpointSpec,
+    ) -> Result<(), NetError> {
+        if self.ports_are_known || !self.bridges.contains_key(&spec.network_id) {
+            return Ok(());
+        }
+        let peer = host
+            .route
+            .link(&peer_name(&host.instance, &spec.endpoint_id));
+        if peer
+            .map_err(NetError::netlink("look for an interface"))?
+            .is_some()
+        {
+            return Ok(());
+        }
+        for ip in spec.addresses.iter().map(|cidr| cidr.addr) {
+            if self.remove_unknown_ports(host, |it| it.key.has_ip(ip) || it.value.has_ip(ip))? {
+                host.delete_connections(
+                    ip.is_ipv4(),
+                    Box::new(move |flow| flow.reply_source == ip),
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes the selected ports unless this run has published or opened them. Returns whether there were any.
+    fn remove_unknown_ports(
+        &mut self,
+        host: &mut HostNamespace,
+        is_selected: impl Fn(&ExistingElement) -> bool,
+    ) -> Result<bool, NetError> {
+        let mut has_found = false;
         let failed = || NetError::netlink("sweep published ports");
         let mut tx = Transaction::new();
         for v4 in [true, false] {
@@ -180,15 +223,18 @@ impl LocalNetworks {
                     Err(e) if e.missing() => continue,
                     found => found.map_err(failed())?,
                 };
-                let keys = found.into_iter().map(|element| (map, element.key));
+                let keys = found
+                    .into_iter()
+                    .filter(&is_selected)
+                    .map(|element| (map, element.key));
                 let stale = keys.filter(|key| !wanted.contains(key));
                 let stale: Vec<Element> = stale.map(|(_, key)| Element::key(key)).collect();
+                has_found |= !stale.is_empty();
                 tx.delete_elements(table, map, &stale);
             }
         }
         self.commit(host, tx, "sweep published ports")?;
-        self.ports_are_known = true;
-        Ok(())
+        Ok(has_found)
     }
 }
 

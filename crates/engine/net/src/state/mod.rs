@@ -63,6 +63,7 @@ impl State {
         {
             return Ok(known.endpoint.clone());
         }
+        self.local.reclaim_addresses(&mut self.host, spec)?;
         let sandbox = self.containers.sandbox(&spec.netns)?;
         let attached = match self.swarm.overlays.contains_key(&spec.network_id) {
             true => self.swarm.attach(&self.host, sandbox, spec)?,

@@ -49,6 +49,30 @@ fn a_restarted_daemon_adopts_what_is_there_and_sweeps_the_rest() {
 }
 
 #[test]
+fn a_port_of_an_earlier_run_does_not_lead_to_the_next_container_with_its_address() {
+    on_host(|dir| {
+        let client = Namespace::new();
+        client.cable("eth0", &["192.0.2.1/24"], &["192.0.2.9/24"]);
+        let spec = bridge("n1", "docker0", &["172.17.0.1/16"]);
+        let first = open(dir, "tn");
+        first.ensure_bridge(&spec).unwrap();
+        let a = container(&first, "a", "n1", "172.17.0.2/16", "172.17.0.1");
+        publish(&first, "a", "", 8080, Protocol::Tcp, &["172.17.0.2"]);
+        publish(&first, "gone", "", 8081, Protocol::Tcp, &["172.17.0.3"]);
+        drop(first);
+
+        let second = open(dir, "tn");
+        second.ensure_bridge(&spec).unwrap();
+        container(&second, "a", "n1", "172.17.0.2/16", "172.17.0.1");
+        let next = container(&second, "next", "n1", "172.17.0.3/16", "172.17.0.1");
+        let _servers =
+            [(&a, "a"), (&next, "next")].map(|(at, name)| Server::tcp(at, "0.0.0.0:80", name));
+        ask_refused(&client, "192.0.2.1:8081");
+        assert_eq!(ask(&client, "192.0.2.1:8080"), "a 192.0.2.9");
+    });
+}
+
+#[test]
 fn a_sweep_spares_what_is_being_made() {
     on_host(|dir| {
         let net = open(dir, "ts");
