@@ -4,6 +4,7 @@
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use skep_api::Operation;
 use skep_backup::{BackupFailure, RestoreRequest, Target};
 use skep_image::Progress;
 use skep_replication_leader::volume_nodes::{self, Search};
@@ -13,7 +14,6 @@ use tokio_util::sync::CancellationToken;
 use super::call::{self, Call, Response};
 use super::cluster::engines;
 use super::error::{ApiError, Result};
-use super::images::Operation;
 
 /// JSON in base64, as `X-Registry-Auth` is.
 pub(super) const CREDENTIALS_HEADER: &str = "x-skep-backup-credentials";

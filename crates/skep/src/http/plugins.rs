@@ -1,6 +1,7 @@
 //! `/plugins/*`: managed plugins.
 
 use http::{HeaderValue, StatusCode};
+use skep_api::Operation;
 use skep_engine::PluginRequest;
 use skep_objects::api::plugin::PluginPrivilege;
 use skep_objects::reference::Reference;
@@ -8,7 +9,6 @@ use tokio_util::io::SyncIoBridge;
 
 use super::call::{self, Call, Response};
 use super::error::{ApiError, Result};
-use super::images::Operation;
 
 /// Picks the handler. Names of plugins contain slashes, so the verb is the last word.
 pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {

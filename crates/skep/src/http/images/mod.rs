@@ -23,7 +23,6 @@ use super::error::{ApiError, Result};
 use crate::settings::ApiVersion;
 
 pub use summary::usage;
-pub use transfer::Operation;
 
 /// Picks the handler. Names of images contain slashes, so the verb is the last word.
 pub async fn route(call: Call, path: &[&str]) -> Result<Response> {
