@@ -95,7 +95,12 @@ pub(crate) fn describe(
         let id = if is_about_node { path } else { asked }.split('/').nth(1);
         let name = &name_of(before, id.as_slice());
         let query = &Vec::from_iter(url::form_urlencoded::parse(query.as_bytes()).into_owned());
-        let what = text(&AuditInput { name, query, body });
+        let what = text(&AuditInput {
+            request: &format!("{method} {asked}"),
+            name,
+            query,
+            body,
+        });
         return match is_about_node && asked != path {
             true => format!("{what} on the node {name}"),
             false => what,

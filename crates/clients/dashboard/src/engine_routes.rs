@@ -150,9 +150,6 @@ const ADMINISTRATOR: &[&str] = &[
     "POST plugins/**/upgrade",
     "POST plugins/**/push",
     "DELETE plugins/**",
-    "GET csi/*",
-    "* v2",
-    "* v2/**",
 ];
 
 /// These have password hashes and the signing key. Administrators manage users at `/people`.

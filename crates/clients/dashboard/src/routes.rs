@@ -189,7 +189,7 @@ impl PageRequest {
         }
         let is_config = route.kind() == "configs";
         let is_audited = match route.policy {
-            Some(policy) => policy.audit.is_some(),
+            Some(policy) => policy.audit.is_some() && is_change(&method),
             None if is_change(&method) => route.name != engine_routes::PLAN,
             None => route.name == "GET containers/**/archive",
         };

@@ -19,6 +19,7 @@ pub const ALL: &[&dyn Feature] = &[
     &skep_proxy_leader::ProxyFeature,
     &skep_replication_leader::ReplicationFeature,
     &skep_upgrade::UpgradeFeature,
+    &skep_csi_leader::CsiFeature,
     &skep_distribution::ImagesFeature,
 ];
 
@@ -41,7 +42,6 @@ pub fn register(facts: &Arc<Facts>) -> (Setup, Arc<OwnProgram>) {
     );
     let mut setup = Setup::new(root, facts.supervisor.clone(), program.clone());
     ALL.iter().for_each(|it| it.register(&mut setup));
-    setup.add_leader(skep_csi_leader::CsiLeader);
     setup.add_leader(skep_alerts::Alerts(Box::new(move || proxies.rule())));
     setup.add_leader(super::dashboard_users::DashboardUsers);
     setup.add_leader(skep_backup_leader::VolumeBackups::default());
@@ -99,7 +99,7 @@ mod tests {
         } in policies()
         {
             let expected = match Vec::from_iter(name.split([' ', '/']))[..] {
-                [_, "system" | "swarm", ..] => Admin,
+                [_, "system" | "swarm" | "csi" | "v2", ..] => Admin,
                 ["GET", kind, ..] if kind != "distribution" => Viewer,
                 _ => Operator,
             };
@@ -111,6 +111,7 @@ mod tests {
     #[test]
     fn requests_are_described_in_plain_words() {
         let input = AuditInput {
+            request: "PUT v2/a",
             name: "site",
             query: &[("digest".into(), "4c".into())],
             body: &serde_json::json!({"Node": "b", "NoCopy": true, "Data": "key"}),
@@ -120,6 +121,7 @@ mod tests {
                 "/move",
                 "moved the service site to the node b, without its data",
             ),
+            ("v2/**", "requested PUT v2/a"),
             ("/import", "imported certificates"),
             ("/run", "ran a one-off task of the service site"),
             ("/install", "started an upgrade to the program 4c"),

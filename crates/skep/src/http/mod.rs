@@ -22,8 +22,6 @@ pub mod version;
 
 mod attach;
 mod containers;
-mod csi;
-mod distribution;
 mod dump;
 mod events;
 mod exec;
@@ -63,10 +61,6 @@ pub struct Api {
     /// Of this host's volumes.
     pub backups: Backups,
     pub build: skep_build::buildkit::BuildKit,
-    /// This host's images by the distribution API.
-    pub registry: skep_registry::Registry,
-    /// What other nodes keep here that was pushed to their registries.
-    pub copies: skep_registry::Registry,
 }
 
 impl std::ops::Deref for Api {
@@ -175,9 +169,6 @@ fn finish(answered: error::Result<Response>, start: Instant) -> Response {
 
 /// Routes a request to the module that handles it.
 async fn route(call: Call, path: &str) -> error::Result<Response> {
-    if distribution::is_asked(path) {
-        return distribution::answer(call, path).await;
-    }
     let decoded: Vec<String> = path
         .split('/')
         .filter(|segment| !segment.is_empty())
@@ -186,7 +177,7 @@ async fn route(call: Call, path: &str) -> error::Result<Response> {
     let path: Vec<&str> = decoded.iter().map(String::as_str).collect();
     if let Some((route, name)) = call.api.feature_route(&call.method(), &path) {
         // Routes about this node itself must work before it has reached its swarm.
-        if !matches!(path[..], ["swarm" | "system" | "distribution", ..]) {
+        if !route.is_early && !matches!(path[..], ["swarm" | "system" | "distribution", ..]) {
             call.api.swarm.settled().await;
         }
         let daemon = call.api.daemon.clone();
@@ -205,7 +196,6 @@ async fn route(call: Call, path: &str) -> error::Result<Response> {
         "events" => events::route(call, &path).await,
         "_ping" | "version" | "info" | "system" | "auth" => system::route(call, &path).await,
         "build" | "session" | "grpc" => build::route(call, &path).await,
-        "csi" => csi::route(call, &path).await,
         "plugins" => plugins::route(call, &path).await,
         _ => Err(ApiError::no_route()),
     }
@@ -221,8 +211,6 @@ impl Api {
     ) -> Self {
         let (engine, swarm) = (&daemon.engine, &daemon.swarm);
         Self {
-            registry: skep_registry::Registry::new(engine.images().clone()),
-            copies: skep_registry::Registry::of_copies(engine.images().clone()),
             backups: Backups::new(
                 engine.clone(),
                 Arc::new(backup_host::BackupHost {

@@ -84,6 +84,7 @@ impl Query {
     /// For the audit text of a route that has no object.
     pub fn audit_input(&self) -> AuditInput<'_> {
         AuditInput {
+            request: "",
             name: "",
             query: &self.0,
             body: &serde_json::Value::Null,

@@ -14,6 +14,8 @@ pub type Handler = fn(Call, &str) -> BoxFuture<'_, Result<Response>>;
 pub struct Route {
     pub policy: RoutePolicy,
     pub handler: Handler,
+    /// Whether it is served before this node has reached its swarm.
+    pub is_early: bool,
 }
 
 impl Route {
@@ -26,7 +28,11 @@ impl Route {
             audits_body: false,
             operation: "",
         };
-        Self { policy, handler }
+        Self {
+            policy,
+            handler,
+            is_early: false,
+        }
     }
 
     /// `text` describes a request in the past tense.
@@ -39,6 +45,12 @@ impl Route {
         let mut route = Self::unaudited(name, role, handler);
         route.policy.audit = Some(text);
         route
+    }
+
+    /// Sets [`Route::is_early`].
+    pub const fn early(mut self) -> Self {
+        self.is_early = true;
+        self
     }
 
     /// Sets [`RoutePolicy::audits_body`].

@@ -19,6 +19,8 @@ pub struct RoutePolicy {
 /// The parts of a request that its audit text may have.
 #[derive(Debug)]
 pub struct AuditInput<'a> {
+    /// The method and the path, as in `POST backups/check`. Only the dashboard sets it.
+    pub request: &'a str,
     /// The name of the object in the path.
     pub name: &'a str,
     /// Decoded names and values.

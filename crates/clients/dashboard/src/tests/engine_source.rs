@@ -40,8 +40,7 @@ pub(super) fn routes() -> (BTreeSet<String>, Vec<String>) {
         &Path::new(env!("CARGO_MANIFEST_DIR")).join("../../skep/src/http"),
         &mut source,
     );
-    // These are not matched by a pattern of method and path.
-    let mut routes = BTreeSet::from(["GET backups", "* v2", "* v2/*"].map(str::to_owned));
+    let mut routes = BTreeSet::<String>::new();
     let pattern =
         Regex::new(r#"\(\s*(_|"[A-Z]+"(?: \| "[A-Z]+")*),\s*((?:\["[^\]]*\][\s|]*)+),?\s*\)"#)
             .unwrap();

@@ -3,6 +3,7 @@
 //! Pending calls come from the store ([`skep_manager::volumes::calls`]), and results are recorded there. So this keeps only
 //! retry times. [`Controllers`] gives access to the drivers: `NodeControllers` calls them on whichever node they run.
 
+mod api;
 mod controller;
 mod dial;
 mod requests;
@@ -25,8 +26,8 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
+pub use self::api::CsiFeature;
 use self::retries::Retries;
-pub use self::service::CsiLeader;
 
 /// The maximum number of volumes with calls in flight.
 const MAX_CALLS: usize = 32;

@@ -3,6 +3,7 @@
 mod image_check;
 mod last_lookup;
 mod pin;
+mod registry;
 mod resolve;
 mod unresolved;
 
@@ -28,6 +29,8 @@ const ROUTES: &[Route] = &[
         |it| format!("checked an image for the service {}", it.name),
         |call, id| Box::pin(async move { image_check::check(&call, id).await }),
     ),
+    registry::route("* v2"),
+    registry::route("* v2/**"),
 ];
 
 #[derive(Debug)]
@@ -41,6 +44,7 @@ impl Feature for ImagesFeature {
 
     fn register(&self, setup: &mut Setup) {
         setup.add_leader(skep_images_leader::ImagesLeader::default());
+        setup.add_state(registry::Registries::default());
     }
 
     async fn admit_service(&self, call: &Call, change: &mut ServiceChange) -> Result<()> {

@@ -3,15 +3,27 @@
 
 use http::{HeaderValue, StatusCode, header};
 use hyper_util::rt::TokioIo;
+use skep_api::{ApiError, Call, Feature, Response, Result, Role, Route, Setup, call};
 use tokio::net::UnixStream;
 
-use super::call::{self, Call, Response};
-use super::error::{ApiError, Result};
+const ROUTE: Route = Route::unaudited("GET csi/*", Role::Admin, |call, driver| {
+    Box::pin(connect(call, driver))
+});
 
-pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
-    let ("GET", ["csi", driver]) = (call.method().as_str(), path) else {
-        return Err(ApiError::no_route());
-    };
+#[derive(Debug)]
+pub struct CsiFeature;
+
+impl Feature for CsiFeature {
+    fn routes(&self) -> &'static [Route] {
+        const { &[ROUTE.early()] }
+    }
+
+    fn register(&self, setup: &mut Setup) {
+        setup.add_leader(crate::service::CsiLeader);
+    }
+}
+
+async fn connect(mut call: Call, driver: &str) -> Result<Response> {
     if !call.headers().contains_key(header::UPGRADE) {
         return Err(ApiError::invalid(
             "a request to a storage driver requires a connection upgrade (Upgrade header)",
