@@ -36,8 +36,6 @@ const VERBS: &[(&str, &str)] = &[
     ("connect", "connected a container to"),
     ("disconnect", "disconnected a container from"),
     ("rebalance", "rebalanced"),
-    ("backup", "backed up"),
-    ("restore", "restored"),
     ("push", "pushed"),
     ("tag", "tagged"),
     ("update", "changed"),

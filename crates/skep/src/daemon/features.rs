@@ -19,6 +19,7 @@ pub const ALL: &[&dyn Feature] = &[
     &skep_proxy_leader::ProxyFeature,
     &skep_replication_leader::ReplicationFeature,
     &skep_upgrade::UpgradeFeature,
+    &skep_backup::api::BackupFeature,
     &skep_csi_leader::CsiFeature,
     &skep_distribution::ImagesFeature,
 ];
@@ -100,7 +101,7 @@ mod tests {
         {
             let expected = match Vec::from_iter(name.split([' ', '/']))[..] {
                 [_, "system" | "swarm" | "csi" | "v2", ..] => Admin,
-                ["GET", kind, ..] if kind != "distribution" => Viewer,
+                ["GET", kind, ..] if !matches!(kind, "distribution" | "backups") => Viewer,
                 _ => Operator,
             };
             let changes = !name.starts_with("GET ") && !name.ends_with("/heartbeat");
@@ -122,6 +123,8 @@ mod tests {
                 "moved the service site to the node b, without its data",
             ),
             ("v2/**", "requested PUT v2/a"),
+            ("*/backup", "backed up the volume site"),
+            ("*/restore", "restored the volume site"),
             ("/import", "imported certificates"),
             ("/run", "ran a one-off task of the service site"),
             ("/install", "started an upgrade to the program 4c"),

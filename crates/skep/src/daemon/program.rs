@@ -1,12 +1,12 @@
-//! Gives the features the settings, the audit log and a client of the API.
+//! Gives the features the settings, the audit log, a client of the API and access to other nodes.
 
 use std::sync::{Arc, OnceLock, Weak};
 
-use skep_api::{Program, Settings};
+use skep_api::{ApiError, Call, Daemon, Program, Response, Result, Settings, lookup::Search};
 use skep_async_trait::async_trait;
 use skep_client::{CliError, Client};
 
-use crate::http::{Api, audit, server};
+use crate::http::{Api, audit, cluster, server};
 use crate::observe::Facts;
 
 #[derive(Debug)]
@@ -42,5 +42,14 @@ impl Program for OwnProgram {
     async fn audit(&self, what: String, result: String) {
         let root = self.facts.config().engine.data_root.clone();
         audit::record(&root, ("skep".into(), "leader".into()), what, result).await;
+    }
+
+    async fn forward(&self, call: Call, node: &str, path: &str) -> Result<Response> {
+        let starting = || ApiError::unavailable("the daemon is starting");
+        cluster::engines::forward(call.with(self.api().ok_or_else(starting)?), node, path).await
+    }
+
+    async fn volume_node(&self, api: &Daemon, name: &str, among: Search) -> Result<Option<String>> {
+        skep_replication_leader::volume_nodes::find(api, name, among).await
     }
 }

@@ -12,7 +12,6 @@ use skep_objects::ErrorKind;
 use skep_plugin::authorization::{Denial, Exchange, ask};
 
 use super::Api;
-use super::backups::CREDENTIALS_HEADER;
 use super::call::{self, Response};
 use super::error::{ApiError, Result};
 use super::socket::ClientSocket;
@@ -25,7 +24,7 @@ const SECRET_HEADERS: [&str; 4] = [
     "authorization",
     "x-registry-config",
     "x-registry-auth",
-    CREDENTIALS_HEADER,
+    skep_backup::api::CREDENTIALS_HEADER,
 ];
 
 /// A request that plugins have allowed.

@@ -6,7 +6,6 @@
 pub mod audit;
 mod authorization;
 mod backup_host;
-mod backups;
 pub mod build;
 pub mod call;
 pub mod cluster;
@@ -180,13 +179,11 @@ async fn route(call: Call, path: &str) -> error::Result<Response> {
         if !route.is_early && !matches!(path[..], ["swarm" | "system" | "distribution", ..]) {
             call.api.swarm.settled().await;
         }
-        let daemon = call.api.daemon.clone();
-        return (route.handler)(call.with(daemon), &name).await;
+        return (route.handler)(call::for_feature(call), &name).await;
     }
     match path.first().copied().unwrap_or_default() {
         "containers" | "commit" => containers::route(call, &path).await,
         "exec" => exec::route(call, &path).await,
-        "backups" => backups::route(call, &path).await,
         "volumes" => volumes::route(call, &path).await,
         "networks" => networks::route(call, &path).await,
         "images" => images::route(call, &path).await,
@@ -204,22 +201,21 @@ async fn route(call: Call, path: &str) -> error::Result<Response> {
 impl Api {
     /// The API of these parts.
     pub fn new(
-        daemon: Daemon,
+        mut daemon: Daemon,
         features: &'static [&'static dyn Feature],
         facts: Arc<Facts>,
         build: skep_build::buildkit::BuildKit,
     ) -> Self {
-        let (engine, swarm) = (&daemon.engine, &daemon.swarm);
+        let host = Arc::new(backup_host::BackupHost {
+            facts: facts.clone(),
+            swarm: daemon.swarm.clone(),
+            timed_out: None.into(),
+        });
+        let status = facts.supervisor.register("volume backups");
+        let backups = Backups::new(daemon.engine.clone(), host, status);
+        daemon.add_state(backups.clone());
         Self {
-            backups: Backups::new(
-                engine.clone(),
-                Arc::new(backup_host::BackupHost {
-                    facts: facts.clone(),
-                    swarm: swarm.clone(),
-                    timed_out: None.into(),
-                }),
-                facts.supervisor.register("volume backups"),
-            ),
+            backups,
             daemon: Arc::new(daemon),
             features,
             facts,

@@ -5,7 +5,6 @@ use skep_objects::ErrorKind;
 use skep_objects::api::volume::{Volume, VolumeCreate};
 use skep_objects::labels::Kind;
 
-use super::backups;
 use super::call::{self, Call, Response};
 use super::cluster;
 use super::error::{ApiError, Result};
@@ -74,8 +73,6 @@ pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
             }
             Ok(call::empty(StatusCode::NO_CONTENT))
         }
-        ("POST", ["volumes", name, "backup"]) => backups::make(call, name).await,
-        ("POST", ["volumes", name, "restore"]) => backups::restore(call, name).await,
         _ => Err(ApiError::no_route()),
     }
 }

@@ -11,8 +11,10 @@ use skep_node::SwarmNode;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
 
+use crate::call::{Call, Response};
 use crate::control::Manager;
 use crate::error::{ApiError, Result};
+use crate::lookup::Search;
 
 /// What only the assembled program can provide.
 #[async_trait]
@@ -25,6 +27,12 @@ pub trait Program: Debug + Send + Sync {
 
     /// Records an action that the leader took by itself.
     async fn audit(&self, what: String, result: String);
+
+    /// Passes a request on to a node. `path` has the query, and no version.
+    async fn forward(&self, call: Call, node: &str, path: &str) -> Result<Response>;
+
+    /// The id of the node that has a volume, if that is another one.
+    async fn volume_node(&self, api: &Daemon, name: &str, among: Search) -> Result<Option<String>>;
 }
 
 /// The daemon's settings that features read.
@@ -70,7 +78,12 @@ impl Daemon {
         known.map_or(given, |it| RegistryAuth::decode(&it).unwrap_or_default())
     }
 
-    /// The state that a feature has added at its registration.
+    /// For state that needs the engine, which a feature lacks at its registration.
+    pub fn add_state<T: Send + Sync + 'static>(&mut self, state: T) {
+        self.state.insert(Arc::new(state));
+    }
+
+    /// The state that was added for a feature.
     pub fn state<T: Send + Sync + 'static>(&self) -> Result<Arc<T>> {
         let missing =
             || ApiError::internal(format!("{} is not registered", std::any::type_name::<T>()));

@@ -23,7 +23,7 @@ pub trait Feature: Debug + Sync {
     fn routes(&self) -> &'static [Route];
 
     /// Adds its leader services and its state, when the daemon starts.
-    fn register(&self, setup: &mut Setup);
+    fn register(&self, _setup: &mut Setup) {}
 
     /// Checks and completes a spec for a creation, an update or a dry run.
     async fn admit_service(&self, _call: &Call, _change: &mut ServiceChange) -> Result<()> {

@@ -8,6 +8,14 @@ use crate::ask;
 use crate::control::Manager;
 use crate::error::{ApiError, Result};
 
+/// Which local volumes of other nodes count.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Search {
+    Any,
+    /// Those that a service mounts or has mounted. A restore under any other name creates a volume on this node.
+    OfServices,
+}
+
 /// Defines the look-up of one noun.
 macro_rules! lookup {
     ($noun:ident, $object:ty, $get:ident($id:ident) -> $field:ident,

@@ -1,5 +1,6 @@
 //! Backups of this host's volumes. Each runs in a separate process ([`skep_restic`]); this crate is the engine's side.
 
+pub mod api;
 mod check;
 mod command;
 mod companions;

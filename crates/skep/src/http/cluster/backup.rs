@@ -4,12 +4,10 @@
 use bytes::Bytes;
 use futures::stream;
 use http::HeaderValue;
+use skep_api::{ApiError, Call, Response, Result, call};
+use skep_backup::{Backups, api::target};
 use skep_objects::api::swarm::InitRequest;
 use tokio::io::AsyncReadExt as _;
-
-use crate::http::backups;
-use crate::http::call::{self, Call, Response};
-use crate::http::error::{ApiError, Result};
 
 const KEY_HEADER: &str = "x-skep-backup-key";
 /// Larger than any store that fits into a manager's memory.
@@ -19,10 +17,11 @@ const CHUNK_BYTES: usize = 64 << 10;
 pub async fn make(call: Call) -> Result<Response> {
     let repository = call.query.get("to");
     if !repository.is_empty() {
-        let target = backups::target(&call, None, repository).await?;
+        let target = target(&call, None, repository).await?;
         let key = skep_rpc::Kek::generate().to_string();
         let (file, _) = call.api.swarm.backup(&key).await?;
-        let stored = call.api.backups.store_swarm(&file, &key, target, None);
+        let backups = call.api.state::<Backups>()?;
+        let stored = backups.store_swarm(&file, &key, target, None);
         return call::ok(&stored.await?.backup);
     }
     let (file, key) = call.api.swarm.backup(call.header(KEY_HEADER)).await?;
@@ -50,9 +49,9 @@ pub async fn restore(call: Call) -> Result<Response> {
     };
     let repository = call.query.get("from");
     if !repository.is_empty() {
-        let target = backups::target(&call, None, repository).await?;
-        let fetched = call.api.backups.fetch_swarm(call.query.get("id"), target);
-        let (file, key) = fetched.await?;
+        let target = target(&call, None, repository).await?;
+        let backups = call.api.state::<Backups>()?;
+        let (file, key) = backups.fetch_swarm(call.query.get("id"), target).await?;
         return call::ok(&node.restore(&file, &key, request).await?);
     }
     let mut file = Vec::new();

@@ -46,8 +46,8 @@ pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
         ("GET", ["swarm", "tasks"]) => super::feed::follow(&call),
         ("GET", ["swarm", "doctor"]) => doctor(&call).await,
         ("GET", ["swarm", "firewall"]) => call::ok(&node.firewall().await),
-        ("POST", ["swarm", "backup"]) => backup::make(call).await,
-        ("POST", ["swarm", "restore"]) => backup::restore(call).await,
+        ("POST", ["swarm", "backup"]) => backup::make(call::for_feature(call)).await,
+        ("POST", ["swarm", "restore"]) => backup::restore(call::for_feature(call)).await,
         ("GET", ["swarm", "unlockkey"]) => call::ok(&UnlockKey {
             unlock_key: node.unlock_key().await?,
         }),

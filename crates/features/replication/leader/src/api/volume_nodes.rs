@@ -1,21 +1,13 @@
 //! Finds the node that has a volume, so that any manager can back it up or restore it.
 
 use futures::StreamExt as _;
-use skep_api::{ApiError, Daemon, Manager, Result, ask};
+use skep_api::{ApiError, Daemon, Manager, Result, ask, lookup::Search};
 use skep_lease::replica_set::mounts;
 use skep_lease::{ReplicaSet, VolumeRecord as _};
 use skep_manager::local_data::Claim;
 use skep_objects::swarmkit::{self as proto, mount, node_status::State};
 
 use super::volume_names::{CONCURRENT_NODES, NODE_TIMEOUT, inspect, is_own, is_plain, name_of};
-
-/// Which local volumes of other nodes count.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Search {
-    Any,
-    /// Those that a service mounts or has mounted. A restore under any other name creates a volume on this node.
-    OfServices,
-}
 
 /// The id of the other node that has a volume: the primary of a replicated one. None on a worker, without a leader, if
 /// this node has it, or if no node has.

@@ -4,28 +4,64 @@
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use skep_api::Operation;
-use skep_backup::{BackupFailure, RestoreRequest, Target};
+use skep_api::lookup::Search;
+use skep_api::{ApiError, Call, Feature, Operation, Response, Result, Role, Route, call};
 use skep_image::Progress;
-use skep_replication_leader::volume_nodes::{self, Search};
 use skep_restic::{Choice, Credentials, Subset};
 use tokio_util::sync::CancellationToken;
 
-use super::call::{self, Call, Response};
-use super::cluster::engines;
-use super::error::{ApiError, Result};
+use crate::{BackupFailure, Backups, RestoreRequest, Target};
 
 /// JSON in base64, as `X-Registry-Auth` is.
-pub(super) const CREDENTIALS_HEADER: &str = "x-skep-backup-credentials";
+pub const CREDENTIALS_HEADER: &str = "x-skep-backup-credentials";
 
 /// Marks a request that a manager has forwarded to the volume's node.
 const FORWARDED_HEADER: &str = "x-skep-forwarded";
 
+const ROUTES: &[Route] = &[
+    Route::audited(
+        "POST volumes/*/backup",
+        Role::Operator,
+        |it| format!("backed up the volume {}", it.name),
+        |call, volume| Box::pin(make(call, volume)),
+    )
+    .early(),
+    Route::audited(
+        "POST volumes/*/restore",
+        Role::Operator,
+        |it| format!("restored the volume {}", it.name),
+        |call, volume| Box::pin(restore(call, volume)),
+    )
+    .early(),
+    Route::unaudited("GET backups", Role::Operator, |call, _| {
+        Box::pin(list_or_check(call))
+    })
+    .early(),
+    Route::audited(
+        "POST backups/check",
+        Role::Operator,
+        |it| format!("requested {}", it.request),
+        |call, _| Box::pin(list_or_check(call)),
+    )
+    .early(),
+];
+
+/// Its routes need [`Backups`] in the daemon's state.
+#[derive(Debug)]
+pub struct BackupFeature;
+
+impl Feature for BackupFeature {
+    fn routes(&self) -> &'static [Route] {
+        ROUTES
+    }
+}
+
 /// The node that has to handle a request about a volume, unless it is this one.
 async fn node_for(call: &Call, volume: &str, search: Search) -> Result<Option<String>> {
+    let api = &call.api;
     match call.query.get("node") {
         _ if !call.header(FORWARDED_HEADER).is_empty() => Ok(None),
-        "" => volume_nodes::find(&call.api, volume, search).await,
+        "" => api.program.volume_node(api, volume, search).await,
         node => Ok(Some(node.to_owned())),
     }
 }
@@ -37,10 +73,11 @@ async fn forward(mut call: Call, node: &str, root: &str) -> Result<Response> {
     let rest = path[path.find(root).unwrap_or_default()..].to_owned();
     let headers = call.request.headers_mut();
     headers.insert(FORWARDED_HEADER, http::HeaderValue::from_static("1"));
-    engines::forward(call, node, &rest).await
+    call.api.program.clone().forward(call, node, &rest).await
 }
 
-pub(super) async fn target(call: &Call, volume: Option<&str>, destination: &str) -> Result<Target> {
+/// A destination with the credentials of a request.
+pub async fn target(call: &Call, volume: Option<&str>, destination: &str) -> Result<Target> {
     let given = BASE64_STANDARD.decode(call.header(CREDENTIALS_HEADER));
     let read = given.map(|text| match text.is_empty() {
         true => Ok(Credentials::default()),
@@ -52,11 +89,8 @@ pub(super) async fn target(call: &Call, volume: Option<&str>, destination: &str)
             "header {CREDENTIALS_HEADER} is not base64-encoded JSON"
         )));
     };
-    Ok(call
-        .api
-        .backups
-        .target(volume, destination, credentials)
-        .await?)
+    let backups = call.api.state::<Backups>()?;
+    Ok(backups.target(volume, destination, credentials).await?)
 }
 
 /// Runs `work` until the client disconnects. In that case it has cleaned up by the time this returns.
@@ -79,14 +113,14 @@ where
 
 /// `POST /volumes/NAME/backup?to=PLACE`. The last line has the backup. An error follows it if the backup lacks files, or
 /// old ones could not be removed.
-pub async fn make(call: Call, volume: &str) -> Result<Response> {
+async fn make(call: Call, volume: &str) -> Result<Response> {
     if let Some(node) = node_for(&call, volume, Search::Any).await? {
         return forward(call, &node, "volumes").await;
     }
     // A missing volume has no labels, and would be reported as one without a destination.
     call.api.engine.volumes().inspect(volume).await?;
     let target = target(&call, Some(volume), call.query.get("to")).await?;
-    let (backups, volume) = (call.api.backups.clone(), volume.to_owned());
+    let (backups, volume) = (call.api.state::<Backups>()?, volume.to_owned());
     answer(|progress, cancelled| async move {
         let made = backups.make(&volume, target, &progress, cancelled).await?;
         if made.is_first {
@@ -111,7 +145,7 @@ pub async fn make(call: Call, volume: &str) -> Result<Response> {
 }
 
 /// `POST /volumes/NAME/restore?from=PLACE`. The last line has the backup.
-pub async fn restore(call: Call, volume: &str) -> Result<Response> {
+async fn restore(call: Call, volume: &str) -> Result<Response> {
     if let Some(node) = node_for(&call, volume, Search::OfServices).await? {
         return forward(call, &node, "volumes").await;
     }
@@ -129,7 +163,7 @@ pub async fn restore(call: Call, volume: &str) -> Result<Response> {
         part: query.get("path").into(),
         force: query.flag("force"),
     };
-    let backups = call.api.backups.clone();
+    let backups = call.api.state::<Backups>()?;
     answer(|progress, cancelled| async move {
         let restored = backups.restore(&request, target, &progress, cancelled);
         let backup = restored.await?;
@@ -144,12 +178,8 @@ pub async fn restore(call: Call, volume: &str) -> Result<Response> {
 }
 
 /// `GET /backups` and `POST /backups/check`. The repository is `from`, or that of `volume` on its node, or the default.
-pub async fn route(call: Call, path: &[&str]) -> Result<Response> {
-    let is_check = match (call.method().as_str(), path) {
-        ("GET", ["backups"]) => false,
-        ("POST", ["backups", "check"]) => true,
-        _ => return Err(ApiError::no_route()),
-    };
+async fn list_or_check(call: Call) -> Result<Response> {
+    let is_check = call.method() == http::Method::POST;
     let from = call.query.get("from");
     let volume = Some(call.query.get("volume")).filter(|it| !it.is_empty() && from.is_empty());
     match node_for(&call, volume.unwrap_or_default(), Search::Any).await {
@@ -159,7 +189,7 @@ pub async fn route(call: Call, path: &[&str]) -> Result<Response> {
         Ok(None) | Err(_) => {}
     }
     let target = target(&call, volume, from).await?;
-    let backups = call.api.backups.clone();
+    let backups = call.api.state::<Backups>()?;
     if !is_check {
         return call::ok(&backups.list(target).await?);
     }
