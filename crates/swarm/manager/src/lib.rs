@@ -44,7 +44,6 @@ mod service;
 pub mod testing;
 mod transitions;
 mod unlock;
-mod upgrade;
 mod usage;
 mod versions;
 pub mod volumes;
@@ -81,7 +80,6 @@ pub mod support {
     };
     pub use crate::orchestrator::slot::{SlotKey, is_live, is_over};
     pub use crate::scheduler::feasibility::Feasibility;
-    pub use crate::upgrade::upgrade_lock_label;
     pub use crate::versions::{newest_config, newest_secret, newest_secret_of};
 }
 

@@ -15,14 +15,14 @@ use tonic::Status;
 use tonic::service::RoutesBuilder;
 
 use crate::control_error::ControlError;
-use crate::dispatcher::Dispatcher;
+use crate::dispatcher::{Dispatcher, liveness::Restarts};
 use crate::engines::Engines;
 use crate::leader_part::LeaderPart;
 use crate::metrics::MetricFamily;
 use crate::volumes::find_secret;
 
 /// The part of a feature that runs on the leader. It lives as long as the daemon, and keeps what belongs to one term in
-/// a [`LeaderPart`]. Only `name` and `run` are required.
+/// a [`LeaderPart`]. Only `name` is required.
 #[async_trait]
 pub trait LeaderService:
     WriteHooks + ReadHooks + Diagnostics + Debug + Send + Sync + 'static
@@ -37,7 +37,15 @@ pub trait LeaderService:
     fn begin_term(&self, _store: &Store) {}
 
     /// Works until `term.stop` is cancelled. After an error it is called again, with backoff.
-    async fn run(&self, term: &Term, status: &StatusHandle) -> Result<(), ServiceError>;
+    async fn run(&self, term: &Term, _status: &StatusHandle) -> Result<(), ServiceError> {
+        term.stop.cancelled().await;
+        Ok(())
+    }
+
+    /// The node whose daemon it restarts. Its tasks run, so it is not down while its host answers.
+    fn restarting_node<'a>(&self, _view: &'a View) -> Option<&'a str> {
+        None
+    }
 
     /// Called when this manager no longer leads.
     fn end_term(&self) {}
@@ -195,6 +203,12 @@ impl LeaderServices {
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Arc<dyn LeaderService>> {
         self.all.iter()
+    }
+}
+
+impl Restarts for LeaderServices {
+    fn node<'a>(&self, view: &'a View) -> Option<&'a str> {
+        self.iter().find_map(|it| it.restarting_node(view))
     }
 }
 

@@ -1,25 +1,24 @@
-//! Reports a running upgrade, and the failures of nodes that cannot report them.
+//! Reports a running upgrade, the node that it restarts, and the failures of nodes that cannot report them.
 
-use skep_async_trait::async_trait;
-use skep_manager::support::upgrade_lock_label;
-use skep_manager::{Diagnostics, LeaderService, ReadHooks, Term, WriteHooks};
+use std::time::Duration;
+
+use skep_manager::{Diagnostics, LeaderService, ReadHooks, WriteHooks};
 use skep_objects::problems::{Problem, upgrade};
-use skep_objects::{UPGRADE_FAILURE_LABEL, UPGRADE_PROGRESS_LABEL};
+use skep_objects::{UPGRADE_FAILURE_LABEL, UPGRADE_NODE_LABEL, UPGRADE_PROGRESS_LABEL};
+use skep_objects::{labels::UPGRADE_LOCK, swarmkit::Config, timestamp::system_time};
 use skep_store::View;
-use skep_supervisor::{ServiceError, StatusHandle};
 
 #[derive(Debug)]
 pub struct UpgradeProblems;
 
-#[async_trait]
 impl LeaderService for UpgradeProblems {
     fn name(&self) -> &'static str {
         "upgrade reports"
     }
 
-    async fn run(&self, term: &Term, _: &StatusHandle) -> Result<(), ServiceError> {
-        term.stop.cancelled().await;
-        Ok(())
+    fn restarting_node<'a>(&self, view: &'a View) -> Option<&'a str> {
+        let (node, age) = upgrade_lock_label(view, UPGRADE_NODE_LABEL)?;
+        (age <= upgrade::LEASE).then_some(node)
     }
 }
 
@@ -39,4 +38,12 @@ impl Diagnostics for UpgradeProblems {
         let lock = lock.map(|(progress, age)| upgrade::of_lock(progress, age));
         failures.chain(lock).collect()
     }
+}
+
+/// A label of the lock, and the time since its last renewal.
+fn upgrade_lock_label<'a>(view: &'a View, name: &str) -> Option<(&'a str, Duration)> {
+    let lock = view.by_name::<Config>(UPGRADE_LOCK).next()?;
+    let value = lock.spec.as_ref()?.annotations.as_ref()?.labels.get(name)?;
+    let age = system_time(lock.meta.as_ref()?.updated_at.as_ref()?).elapsed();
+    Some((value, age.unwrap_or_else(|ahead| ahead.duration())))
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use skep_objects::swarmkit::node_status::State;
-use skep_store::{CommitError, Tx, TxError};
+use skep_store::{CommitError, Tx, TxError, View};
 use tokio::time::{Instant, sleep_until};
 use tokio_util::task::AbortOnDropHandle;
 use tracing::{info, warn};
@@ -14,6 +14,11 @@ use crate::retry;
 
 /// The longest pause between two checks.
 const MAX_CHECK_PAUSE: Duration = Duration::from_millis(250);
+
+/// Names the node whose daemon is being restarted on purpose.
+pub trait Restarts: std::fmt::Debug + Send + Sync {
+    fn node<'a>(&self, view: &'a View) -> Option<&'a str>;
+}
 
 /// Runs for as long as the dispatcher does.
 pub async fn run(dispatcher: Arc<Dispatcher>) {
@@ -72,13 +77,13 @@ pub async fn run(dispatcher: Arc<Dispatcher>) {
     }
 }
 
-/// The node that `swarm upgrade` restarts is not down while its host answers.
+/// The node that a feature restarts is not down while its host answers.
 fn excuse_restarting_node(
     dispatcher: &Arc<Dispatcher>,
     probe: &mut Option<(String, AbortOnDropHandle<()>)>,
 ) {
     let view = dispatcher.store.view();
-    let node = crate::upgrade::restarting_node(&view);
+    let node = dispatcher.restarts.node(&view);
     probe.take_if(|(probed, _)| Some(probed.as_str()) != node);
     let Some(node) = node else { return };
     let (_, loss) = probe.get_or_insert_with(|| {

@@ -74,6 +74,7 @@ pub struct Dispatcher {
     /// applies.
     node_id: String,
     hosts: Arc<dyn Hosts>,
+    restarts: Box<dyn liveness::Restarts>,
     /// Drivers of secrets are among them.
     plugins: Plugins,
     sessions: Mutex<Sessions>,
@@ -96,6 +97,7 @@ impl Dispatcher {
         node_id: String,
         managers: watch::Receiver<Vec<WeightedPeer>>,
         hosts: Arc<dyn Hosts>,
+        restarts: Box<dyn liveness::Restarts>,
         plugins: Plugins,
         takes_over: bool,
     ) -> Arc<Self> {
@@ -119,6 +121,7 @@ impl Dispatcher {
             store,
             node_id,
             hosts,
+            restarts,
             plugins,
         });
         let stop = &dispatcher.stop;

@@ -100,6 +100,7 @@ impl Leader {
             node_id,
             managers,
             Arc::new(NetworkHosts),
+            Box::new(parts.services.clone()),
             plugins.clone(),
             takes_over,
         );

@@ -67,6 +67,7 @@ impl Fixture {
             "m1".to_owned(),
             managers.subscribe(),
             hosts.clone(),
+            Box::new(crate::LeaderServices::default()),
             skep_plugin::Plugins::default(),
             false,
         );
