@@ -63,6 +63,6 @@ impl skep_backup::BackupHost for BackupHost {
     }
 
     fn set_last_backups(&self, all: Vec<LastBackup>) {
-        self.facts.last_backups.set(all);
+        self.facts.last_backups.store(Arc::new(all));
     }
 }

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use skep_engine::OWN_RUNTIME;
 
-use super::last_backups::LastBackups;
 use crate::settings::Config;
 
 /// What does not change while the daemon runs, and the settings that a reload may change.
@@ -24,7 +23,7 @@ pub struct Facts {
     /// Stays with the data directory.
     id: String,
     config: ArcSwap<Config>,
-    pub last_backups: LastBackups,
+    pub last_backups: ArcSwap<Vec<skep_backup::LastBackup>>,
     /// The background services of features.
     pub supervisor: skep_supervisor::Supervisor,
 }
@@ -53,7 +52,7 @@ impl Facts {
             memory: i64::try_from(bytes).unwrap_or(i64::MAX),
             id: engine_id(&config.engine.data_root),
             config: ArcSwap::from_pointee(config.clone()),
-            last_backups: LastBackups::default(),
+            last_backups: ArcSwap::default(),
             supervisor: Default::default(),
         }
     }

@@ -2,7 +2,6 @@
 
 mod container_counts;
 mod facts;
-mod last_backups;
 pub mod log;
 pub mod metrics;
 pub mod own_process;
@@ -11,6 +10,5 @@ mod usage_history;
 
 pub use container_counts::ContainerCounts;
 pub use facts::{Facts, go_arch};
-pub use last_backups::LastBackups;
 pub use secrets::{mask_password, redact};
 pub use usage_history::{Subject, UsageHistory};

@@ -71,16 +71,9 @@ impl<E: Into<ApiError> + Send + 'static> Operation<E> {
     }
 
     /// Answers with status 200 in any case: a refusal is a line, as with an archive that turns out to be invalid.
-    pub async fn respond_in_lines(mut self) -> Response {
-        let first = match self.messages.recv().await {
-            Some(first) => Some(line(&first)),
-            None => {
-                let ended = finish(self.task.await);
-                let lines = ended.err().map(|error| failure(error.message));
-                return answer(lines, stream::empty());
-            }
-        };
-        answer(first, self.remaining_lines())
+    pub async fn respond_in_lines(self) -> Response {
+        let refusal = |error: ApiError| answer([failure(error.message)], stream::empty());
+        self.respond().await.unwrap_or_else(refusal)
     }
 
     fn remaining_lines(self) -> impl Stream<Item = Bytes> {

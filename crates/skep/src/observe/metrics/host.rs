@@ -57,7 +57,7 @@ fn machine(facts: &Facts) -> [MetricFamily; 3] {
 }
 
 fn backups(facts: &Facts) -> [MetricFamily; 3] {
-    let last = facts.last_backups.get();
+    let last = facts.last_backups.load_full();
     let made = last.iter().filter(|it| it.time > 0);
     [
         gauge_by(
