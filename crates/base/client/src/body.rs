@@ -54,7 +54,7 @@ pub fn data(body: Incoming) -> impl Stream<Item = Result<Bytes, CliError>> + Unp
     Box::pin(BodyStream::new(body).filter_map(|frame| async {
         match frame {
             Ok(frame) => frame.into_data().ok().map(Ok),
-            Err(error) => Some(Err(CliError::new(format!("error during connect: {error}")))),
+            Err(error) => Some(Err(CliError::connection_lost(error))),
         }
     }))
 }

@@ -12,7 +12,7 @@ use serde_json::Value;
 use crate::body::{Body, data, empty, full};
 use crate::connect::Endpoint;
 use crate::connection::Connection;
-use crate::error::{CliError, LOST};
+use crate::error::{CliError, CliErrorKind};
 use crate::pool::Pool;
 use crate::servers::{Scope, Servers};
 
@@ -145,7 +145,7 @@ impl Client {
         }
         let theirs = match self.ping().await {
             // The request itself will tell why, and what was asked.
-            Err(error) if error.message.starts_with(LOST) => None,
+            Err(error) if error.kind == CliErrorKind::ConnectionLost => None,
             ping => ping?.version,
         };
         let theirs = theirs.unwrap_or_else(|| NEWEST.to_owned());
@@ -208,11 +208,8 @@ impl Client {
         if bytes.is_empty() {
             return Ok(Value::Null);
         }
-        serde_json::from_slice(&bytes).map_err(|error| {
-            CliError::new(format!(
-                "error during connect: decode answer of {path}: {error}"
-            ))
-        })
+        serde_json::from_slice(&bytes)
+            .map_err(|error| CliError::connection_lost(format!("decode answer of {path}: {error}")))
     }
 
     /// A request with a streamed response.
@@ -231,8 +228,9 @@ impl Client {
             Endpoint::Servers(_) => "the manager".to_owned(),
             other => other.to_string(),
         };
-        Ok(data(answer.into_body())
-            .map_err(move |_| CliError::new(format!("{LOST}the connection to {daemon} was lost"))))
+        Ok(data(answer.into_body()).map_err(move |_| {
+            CliError::connection_lost(format!("the connection to {daemon} was lost"))
+        }))
     }
 
     /// Returns the response with its status and headers.
@@ -330,7 +328,7 @@ async fn collect(body: Incoming) -> Result<Bytes, CliError> {
     body.collect()
         .await
         .map(http_body_util::Collected::to_bytes)
-        .map_err(|error| CliError::new(format!("error during connect: {error}")))
+        .map_err(CliError::connection_lost)
 }
 
 fn minor(version: &str) -> u32 {

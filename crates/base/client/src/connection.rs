@@ -7,7 +7,7 @@ use hyper::client::conn::http1::SendRequest;
 use crate::body::Body;
 use crate::connect::Endpoint;
 use crate::connection_error::{NoConnection, cause};
-use crate::error::{CliError, LOST};
+use crate::error::CliError;
 
 /// A connection to a daemon. A response must be read completely before the next request.
 #[derive(Debug)]
@@ -106,5 +106,5 @@ fn lost(endpoint: &Endpoint, method: &Method, path: &str, why: &str) -> CliError
     let (first, rest) = method.as_str().split_at(1);
     let verb = format!("{first}{}", rest.to_ascii_lowercase());
     let url = endpoint.url(&endpoint.path(path));
-    CliError::new(format!("{LOST}{verb} \"{url}\": {why}"))
+    CliError::connection_lost(format!("{verb} \"{url}\": {why}"))
 }

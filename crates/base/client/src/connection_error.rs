@@ -5,7 +5,7 @@ use std::io::ErrorKind;
 
 use rustls::{AlertDescription, CertificateError, InvalidMessage};
 
-use crate::error::{CliError, LOST};
+use crate::error::CliError;
 
 #[derive(Debug)]
 pub enum NoConnection {
@@ -24,7 +24,7 @@ impl From<NoConnection> for CliError {
     fn from(error: NoConnection) -> Self {
         match error {
             NoConnection::Refused(error) => error,
-            NoConnection::Lost(why) => Self::new(format!("{LOST}{why}")),
+            NoConnection::Lost(why) => Self::connection_lost(why),
         }
     }
 }

@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::body::{Body, empty, full};
 use crate::client::Client;
 use crate::connection::Connection;
-use crate::error::{CliError, LOST};
+use crate::error::CliError;
 
 /// How often a blob is sent again when the connection breaks.
 const ATTEMPTS: u64 = 5;
@@ -27,7 +27,7 @@ impl WholeAnswer {
     pub async fn read(answer: http::Response<Incoming>) -> Result<Self, CliError> {
         let (head, body) = answer.into_parts();
         let body = body.collect().await;
-        let body = body.map_err(|error| CliError::new(format!("{LOST}{error}")))?;
+        let body = body.map_err(CliError::connection_lost)?;
         Ok(Self {
             status: head.status,
             headers: head.headers,

@@ -3,8 +3,13 @@
 /// Exit code of a program that SIGPIPE ended.
 pub const BROKEN_PIPE: u8 = 141;
 
-/// How messages of connections that broke begin.
-pub(crate) const LOST: &str = "error during connect: ";
+/// The errors of the client itself on which callers act.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CliErrorKind {
+    ConnectionLost,
+    BadFlag,
+    Other,
+}
 
 /// Why a command ended early. The message goes to standard error as it is.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -15,6 +20,7 @@ pub struct CliError {
     pub code: u8,
     /// The HTTP status, where the daemon refused.
     pub status: Option<u16>,
+    pub kind: CliErrorKind,
 }
 
 impl CliError {
@@ -24,16 +30,20 @@ impl CliError {
             message: message.into(),
             code: 1,
             status: None,
+            kind: CliErrorKind::Other,
+        }
+    }
+
+    pub(crate) fn connection_lost(why: impl std::fmt::Display) -> Self {
+        Self {
+            kind: CliErrorKind::ConnectionLost,
+            ..Self::new(format!("error during connect: {why}"))
         }
     }
 
     /// Only an exit code, for an error that was already printed.
     pub fn silent(code: u8) -> Self {
-        Self {
-            message: String::new(),
-            code,
-            status: None,
-        }
+        Self::new("").with_code(code)
     }
 
     pub fn with_code(mut self, code: u8) -> Self {
@@ -43,23 +53,23 @@ impl CliError {
 
     pub fn from_daemon(status: u16, message: &str) -> Self {
         Self {
-            message: format!("Error response from daemon: {message}"),
-            code: 1,
             status: Some(status),
+            ..Self::new(format!("Error response from daemon: {message}"))
         }
     }
 
     /// An invalid flag value. `flags` is the flag's name as the help shows it.
     pub fn bad_flag(value: &str, flags: &str, why: impl std::fmt::Display) -> Self {
-        Self::new(format!(
-            "invalid argument \"{value}\" for \"{flags}\" flag: {why}"
-        ))
-        .with_code(125)
+        let message = format!("invalid argument \"{value}\" for \"{flags}\" flag: {why}");
+        Self {
+            kind: CliErrorKind::BadFlag,
+            ..Self::new(message).with_code(125)
+        }
     }
 
     /// Whether it is about the words of the command line, so that its usage is worth showing.
     pub fn is_about_flags(&self) -> bool {
-        self.status.is_none() && self.code == 125 && self.message.starts_with("invalid argument \"")
+        self.kind == CliErrorKind::BadFlag && self.code == 125
     }
 
     /// The message without the prefix for daemon errors.

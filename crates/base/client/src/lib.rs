@@ -25,7 +25,7 @@ pub use connect::{Dialer, Endpoint, Io, set_start_hint};
 pub use connection::Connection;
 pub use connection_error::NoConnection;
 pub use distribution::{Blob, ImageSender, WholeAnswer};
-pub use error::{BROKEN_PIPE, CliError, io_text};
+pub use error::{BROKEN_PIPE, CliError, CliErrorKind, io_text};
 pub use hijack::{HijackedConnection, OutputChunk, StreamKind, frame, frames};
 pub use relay::relay;
 pub use server_login::ssh_arguments;

@@ -190,9 +190,13 @@ impl Servers {
                 (Ok(false), _) if index > 0 => answering = answering.or(Some(index)),
                 (Ok(_), _) => return Ok(index),
                 (Err(error), Some(next)) if self.scope == Scope::FirstHost => {
-                    return Err(CliError::new(format!(
+                    let text = format!(
                         "{error}\nThis command acts on one host, so it uses only the context's first manager. To use another: -H {next}/run/skep/skep.sock"
-                    )));
+                    );
+                    return Err(CliError {
+                        kind: error.kind,
+                        ..CliError::new(text)
+                    });
                 }
                 (Err(error), _) => errors.push(error.message),
             }

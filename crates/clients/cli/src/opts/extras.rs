@@ -200,10 +200,7 @@ fn selinux(container: &mut Value, value: &str) -> Option<()> {
 }
 
 fn invalid_value(flag: &str, text: &str, why: &str) -> CliError {
-    CliError::new(format!(
-        "invalid argument \"{text}\" for \"--{flag}\" flag: {why}"
-    ))
-    .with_code(125)
+    CliError::bad_flag(text, &format!("--{flag}"), why)
 }
 
 #[cfg(test)]

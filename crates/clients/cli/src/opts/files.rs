@@ -27,12 +27,7 @@ impl FileReference {
 
 /// Reads `name` or `source=,target=,uid=,gid=,mode=`. `kind` is `secret` or `config`.
 pub fn file_reference(kind: &str, text: &str) -> Result<FileReference, CliError> {
-    let bad = |why: String| {
-        CliError::new(format!(
-            "invalid argument \"{text}\" for \"--{kind}\" flag: {why}"
-        ))
-        .with_code(125)
-    };
+    let bad = |why: String| CliError::bad_flag(text, &format!("--{kind}"), why);
     let mut reference = FileReference {
         source: String::new(),
         target: None,

@@ -11,10 +11,7 @@ const PORT: &str = "2377";
 /// An address or an interface, with a port. `tcp://` before it has no meaning.
 pub fn listen_addr(matches: &Matches) -> Result<String, CliError> {
     let given = matches.text("listen-addr");
-    complete(given).map_err(|why| {
-        let text = format!("invalid argument \"{given}\" for \"--listen-addr\" flag: {why}");
-        CliError::new(text).with_code(125)
-    })
+    complete(given).map_err(|why| CliError::bad_flag(given, "--listen-addr", why))
 }
 
 /// Fills in what is missing, as Docker does.

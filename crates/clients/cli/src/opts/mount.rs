@@ -9,12 +9,7 @@ use crate::grammar::parse_bytes;
 
 /// One mount as the API takes it.
 pub fn mount(text: &str) -> Result<Value, CliError> {
-    read(text).map_err(|why| {
-        CliError::new(format!(
-            "invalid argument \"{text}\" for \"--mount\" flag: {why}"
-        ))
-        .with_code(125)
-    })
+    read(text).map_err(|why| CliError::bad_flag(text, "--mount", why))
 }
 
 /// Keys that need no value.

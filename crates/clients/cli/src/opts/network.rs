@@ -57,12 +57,7 @@ pub fn network_attachment(text: &str) -> Result<NetworkAttachment, CliError> {
             ..Default::default()
         });
     }
-    let bad = |why: String| {
-        CliError::new(format!(
-            "invalid argument \"{text}\" for \"--network\" flag: {why}"
-        ))
-        .with_code(125)
-    };
+    let bad = |why: String| CliError::bad_flag(text, "--network", why);
     let mut attachment = NetworkAttachment::default();
     for field in fields(text)? {
         let (key, value) = field

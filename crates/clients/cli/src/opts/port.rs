@@ -7,12 +7,7 @@ use crate::error::CliError;
 
 /// The ports that one flag publishes, in the form of service specs.
 pub fn port_spec(text: &str) -> Result<Vec<Value>, CliError> {
-    let bad = |why: String| {
-        CliError::new(format!(
-            "invalid argument \"{text}\" for \"-p, --publish\" flag: {why}"
-        ))
-        .with_code(125)
-    };
+    let bad = |why: String| CliError::bad_flag(text, "-p, --publish", why);
     if text.contains('=') {
         long(text, &bad).map(|port| vec![port])
     } else {

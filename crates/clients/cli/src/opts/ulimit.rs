@@ -7,12 +7,7 @@ use crate::error::CliError;
 
 /// One ulimit as the API takes it.
 pub fn ulimit(text: &str) -> Result<Value, CliError> {
-    let bad = |why: String| {
-        CliError::new(format!(
-            "invalid argument \"{text}\" for \"--ulimit\" flag: {why}"
-        ))
-        .with_code(125)
-    };
+    let bad = |why: String| CliError::bad_flag(text, "--ulimit", why);
     let (name, values) = text
         .split_once('=')
         .ok_or_else(|| bad(format!("invalid ulimit argument: {text}")))?;

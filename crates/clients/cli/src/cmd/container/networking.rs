@@ -251,10 +251,11 @@ fn long_form(text: &str) -> Result<(String, String, String), CliError> {
             Some(("protocol", value)) => protocol = value.to_owned(),
             Some(("mode", "host" | "ingress")) => {}
             _ => {
-                return Err(CliError::new(format!(
-                    "invalid argument \"{text}\" for \"-p, --publish\" flag: invalid field: {field}"
-                ))
-                .with_code(125));
+                return Err(CliError::bad_flag(
+                    text,
+                    "-p, --publish",
+                    format!("invalid field: {field}"),
+                ));
             }
         }
     }

@@ -8,10 +8,7 @@ use crate::error::CliError;
 use crate::opts::{environment, split_pair, ulimit};
 
 pub(super) fn refused(flag: &str, value: &str, why: impl std::fmt::Display) -> CliError {
-    CliError::new(format!(
-        "invalid argument \"{value}\" for \"{flag}\" flag: {why}"
-    ))
-    .with_code(125)
+    CliError::bad_flag(value, flag, why)
 }
 
 /// Checks that no label lacks its name.

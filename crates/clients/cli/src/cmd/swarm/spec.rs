@@ -161,8 +161,5 @@ pub(super) fn pools(matches: &Matches) -> Result<Vec<&str>, CliError> {
 }
 
 fn refused(flag: &str, value: &str, why: &str) -> CliError {
-    CliError::new(format!(
-        "invalid argument \"{value}\" for \"--{flag}\" flag: {why}"
-    ))
-    .with_code(125)
+    CliError::bad_flag(value, &format!("--{flag}"), why)
 }

@@ -66,10 +66,11 @@ pub(crate) async fn given_filters(
     let mut filters = json!({});
     for filter in matches.list("filter") {
         let (key, value) = filter.split_once('=').ok_or_else(|| {
-            CliError::new(format!(
-                "invalid argument \"{filter}\" for \"-f, --filter\" flag: bad format of filter (expected name=value)"
-            ))
-            .with_code(125)
+            CliError::bad_flag(
+                filter,
+                "-f, --filter",
+                "bad format of filter (expected name=value)",
+            )
         })?;
         let value = match key {
             "node" => node_id(context, value).await?,
