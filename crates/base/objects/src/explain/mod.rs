@@ -8,6 +8,7 @@ mod placement;
 mod refusal;
 mod task;
 
+pub use placement::is_unschedulable;
 pub use refusal::refusal;
 pub use task::{CONSTRAINTS_UNMET, OUT_OF_MEMORY, TaskFailure};
 

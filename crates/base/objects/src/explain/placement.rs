@@ -6,6 +6,11 @@ use super::task::TaskFailure;
 /// The scheduler's text begins with this; the reasons follow in brackets.
 const BEGIN: &str = "no suitable node";
 
+/// Whether a task's error says that no node can run it.
+pub fn is_unschedulable(error: &str) -> bool {
+    error.starts_with(BEGIN)
+}
+
 /// The scheduler's reasons in sentences; nothing for another text.
 pub(super) fn explain(failure: &TaskFailure<'_>) -> Option<String> {
     let rest = failure.err.strip_prefix(BEGIN)?.trim();

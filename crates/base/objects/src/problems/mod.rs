@@ -26,6 +26,28 @@ pub const VOLUME_IN_USE: &str = "is in use by another task";
 /// The status message that a node gets with its own object while the ingress network has no address for it.
 pub const NO_INGRESS_ADDRESS: &str = "this node has no address on the ingress network, which is full: it serves no published ports and no domains";
 
+/// The meaning of a task's error, for which SwarmKit has only text.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum TaskCause {
+    /// Its host went down, or no longer meets its constraints.
+    NodeChanged,
+    Fenced,
+    VolumeInUse,
+    Other,
+}
+
+impl TaskCause {
+    fn parse(error: &str) -> Self {
+        match error {
+            crate::explain::CONSTRAINTS_UNMET => Self::NodeChanged,
+            _ if error.contains(ENDED_WITH_HOST) => Self::NodeChanged,
+            _ if error.contains(FENCED) => Self::Fenced,
+            _ if error.ends_with(VOLUME_IN_USE) => Self::VolumeInUse,
+            _ => Self::Other,
+        }
+    }
+}
+
 /// The kinds of problems, named as the checks of `swarm doctor`.
 pub const CHECKS: [&str; 11] = [
     "quorum",

@@ -3,9 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Level, ServiceFacts};
+use super::{Level, ServiceFacts, TaskCause};
 use crate::LOST_AFTER_LABEL;
-use crate::explain::CONSTRAINTS_UNMET;
 use crate::task_row::TaskRow;
 
 /// How long a failure is remembered while all tasks run.
@@ -138,7 +137,7 @@ fn is_blocked(task: &TaskRow, now: i64) -> bool {
     match task.node.as_str() {
         _ if task.err.is_empty() => false,
         // The task that it replaces has to stop first.
-        "" if task.err.ends_with(super::VOLUME_IN_USE) => age > SLOW_MS,
+        "" if TaskCause::parse(&task.err) == TaskCause::VolumeInUse => age > SLOW_MS,
         "" => true,
         _ => age > STUCK_MS && matches!(task.state.as_str(), "preparing" | "ready" | "starting"),
     }
@@ -157,7 +156,7 @@ fn nodes_with_task(service: &ServiceFacts, tasks: &[&TaskRow]) -> u64 {
 fn failures<'a>(tasks: &[&'a TaskRow], now: i64) -> Vec<&'a TaskRow> {
     let mut failed = tasks.to_vec();
     failed.retain(|task| has_failed(task) && !has_moved(task, tasks));
-    let is_fenced = |task: &TaskRow| task.err.contains(super::FENCED);
+    let is_fenced = |task: &TaskRow| TaskCause::parse(&task.err) == TaskCause::Fenced;
     let recent = failed.iter().filter(|task| now - task.at < MEMORY_MS);
     if recent.filter(|task| is_fenced(task)).count() < REPEATED_FENCING {
         failed.retain(|task| !is_fenced(task));
@@ -179,7 +178,7 @@ fn is_superseded(failed: &TaskRow, tasks: &[&TaskRow]) -> bool {
 /// The loss of a host, or a change of its labels, says nothing about a service, unless the task's slot stays empty.
 fn has_moved(task: &TaskRow, tasks: &[&TaskRow]) -> bool {
     let is_later = |other: &&TaskRow| other.slot == task.slot && other.created > task.created;
-    (task.err == CONSTRAINTS_UNMET || task.err.contains(super::ENDED_WITH_HOST))
+    TaskCause::parse(&task.err) == TaskCause::NodeChanged
         && (task.slot == 0 || tasks.iter().any(is_later))
 }
 

@@ -40,3 +40,7 @@ pub use quorum::{Quorum, RemoveError};
 
 /// The error for a member that was removed. dockerd's managers know the text.
 const REMOVED: &str = "raft: member was removed from the cluster";
+
+fn is_removed(status: &tonic::Status) -> bool {
+    status.code() == tonic::Code::NotFound && status.message().contains(REMOVED)
+}

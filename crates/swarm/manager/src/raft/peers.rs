@@ -11,11 +11,10 @@ use skep_rpc::{NodeIdentity, swarmkit::raft_client::RaftClient};
 use skep_store::raft::{Member, Membership, RaftNode, Transport};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
+use tonic::Status;
 use tonic::transport::Channel;
-use tonic::{Code, Status};
 use tracing::{debug, info};
 
-use super::REMOVED;
 use super::peer_sender::PeerSender;
 use super::resolve::resolve;
 use super::snapshot_sender::send_snapshot;
@@ -281,7 +280,7 @@ impl Reports {
 
     pub(super) fn failed(&self, raft_id: u64, status: &Status) {
         debug!(raft.id = raft_id, %status, "sending a raft message failed");
-        if status.code() == Code::NotFound && status.message().contains(REMOVED) {
+        if super::is_removed(status) {
             if let Some(node) = self.node() {
                 node.report_removed();
             }

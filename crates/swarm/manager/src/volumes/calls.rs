@@ -11,7 +11,7 @@ use skep_objects::swarmkit::{Volume, VolumeInfo, VolumePublishStatus};
 use skep_objects::volume_notes::{self, Note, missing_size};
 use skep_store::{Tx, TxError};
 
-use super::publishing::{DETACHED, LOST};
+use super::publishing::{DETACHED, is_detaching};
 
 /// A call to the controller service of a volume's driver. Nodes are those of the swarm, by id.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -187,7 +187,7 @@ fn apply(volume: &mut Volume, answer: Answer, is_member: bool) {
             let Some(entry) = entry(volume, &node, State::PendingUnpublish) else {
                 return;
             };
-            if entry.message == LOST && is_member {
+            if is_detaching(entry) && is_member {
                 entry.state = State::PendingNodeUnpublish.into();
                 entry.message = DETACHED.to_owned();
                 entry.publish_context.clear();

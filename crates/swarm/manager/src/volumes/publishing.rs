@@ -71,6 +71,11 @@ pub fn next_status(
     entries
 }
 
+/// Whether the volume is being detached from a lost node, which has not unmounted it.
+pub fn is_detaching(entry: &VolumePublishStatus) -> bool {
+    entry.state() == State::PendingUnpublish && entry.message == LOST
+}
+
 /// Whether the storage system has detached the volume from a lost node.
 pub fn is_detached(entry: &VolumePublishStatus) -> bool {
     entry.state() == State::PendingNodeUnpublish && entry.message == DETACHED
@@ -90,7 +95,7 @@ fn next_entry(
     };
     match (entry.state(), node) {
         // The node came back before the volume was detached, so it can unmount.
-        (State::PendingUnpublish, NodePresence::Here) if entry.message == LOST => {
+        (State::PendingUnpublish, NodePresence::Here) if is_detaching(entry) => {
             to(State::PendingNodeUnpublish, "")
         }
         (State::PendingUnpublish, _) => Some(entry.clone()),

@@ -6,9 +6,6 @@ use serde_json::Value;
 
 use crate::json::each;
 
-/// The prefix of the scheduler's message for a task that cannot be placed.
-const NOWHERE: &str = "no suitable node";
-
 /// The tasks of a node that can move to other nodes during its migration.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Leaving {
@@ -81,7 +78,7 @@ pub(super) fn short_but_for(services: &Value, tasks: &Value) -> BTreeMap<String,
             let why = task["Status"]["Err"].as_str().unwrap_or_default();
             task["ServiceID"] == service["ID"]
                 && task["Status"]["State"] == "pending"
-                && why.starts_with(NOWHERE)
+                && skep_objects::explain::is_unschedulable(why)
         };
         let waiting = each(tasks).filter(waits).count() as u64;
         let count = |name: &str| service["ServiceStatus"][name].as_u64().unwrap_or_default();
