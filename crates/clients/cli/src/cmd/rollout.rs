@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 use skep_client::url;
+use skep_objects::api::service::Service;
 
 use super::objects::text;
 use super::service::wait;
@@ -157,10 +158,9 @@ impl Rollout<'_> {
     /// `--update-failure-action rollback`.
     async fn check_not_rolled_back(&self, service: &SwitchedService) -> Result<(), CliError> {
         let path = format!("/services/{}", service.id);
-        let service = self.context.client.get(&path).await?;
-        if text(&service, "/UpdateStatus/State").starts_with("rollback") {
-            let message = text(&service, "/UpdateStatus/Message");
-            return Err(CliError::new(format!("rolled back: {message}")));
+        let service: Service = super::typed::get(&self.context.client, &path).await?;
+        if let Some(status) = service.update_status.filter(|it| it.is_rollback()) {
+            return Err(CliError::new(format!("rolled back: {}", status.message)));
         }
         Ok(())
     }

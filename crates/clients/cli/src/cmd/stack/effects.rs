@@ -5,12 +5,21 @@ use serde_json::{Value, json};
 use super::files::{self, ObjectVersions};
 use super::plan::Change;
 use super::services::{keep_image, put_image};
+use crate::cmd::typed::decode;
 use crate::cmd::versions::Version;
 use crate::compose::IMAGE_LABEL;
 use crate::context::Context;
 use crate::error::CliError;
 
 const MAX_NAMED_TASKS: usize = 5;
+
+/// The response of `POST /services/plan`.
+#[derive(Default, serde::Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+struct ServicePlan {
+    restarts: Vec<String>,
+    data: Vec<String>,
+}
 
 /// Adds the answer to the change of this service.
 pub(super) async fn add(
@@ -41,10 +50,7 @@ pub(super) async fn add(
         Err(error) if matches!(error.status, Some(403..=405 | 501)) => return Ok(()),
         plan => plan?,
     };
-    let [restarts, data] = ["Restarts", "Data"].map(|field| {
-        let items = plan[field].as_array().into_iter().flatten();
-        Vec::from_iter(items.filter_map(Value::as_str))
-    });
+    let ServicePlan { restarts, data } = decode(plan)?;
     if !restarts.is_empty() {
         change.verb = "update";
         change.effects.push(match restarts.len() {
@@ -52,7 +58,7 @@ pub(super) async fn add(
             count => format!("restarts {count} tasks"),
         });
     }
-    change.effects.extend(data.into_iter().map(str::to_owned));
+    change.effects.extend(data);
     Ok(())
 }
 

@@ -130,13 +130,8 @@ pub(super) async fn changes(
         });
     }
     if prunes {
-        for (kind, object) in prune::unwanted(context, name, stack).await? {
-            let field = if kind == "network" {
-                "/Name"
-            } else {
-                "/Spec/Name"
-            };
-            changes.push(change("remove", kind, text(&object, field), ""));
+        for (kind, _, shown) in prune::unwanted(context, name, stack).await? {
+            changes.push(change("remove", kind, &shown, ""));
         }
     }
     Ok(changes)

@@ -3,11 +3,12 @@
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
+use skep_objects::api::{network::Network, secret::Secret, service::Service};
 
 use super::of_stack;
 use super::remove::{list, sorted};
 use super::services::Deployment;
-use crate::cmd::objects::text;
+use crate::cmd::typed::decode;
 use crate::cmd::versions;
 use crate::compose::Stack;
 use crate::context::Context;
@@ -21,10 +22,10 @@ const POLL_PAUSE: Duration = Duration::from_millis(200);
 /// Removes services that the file does not have. Called before others are created.
 pub(super) async fn services(context: &Context, name: &str, stack: &Stack) -> Result<(), CliError> {
     for service in sorted(list(context, "/services", &of_stack(name)).await?) {
-        let known = text(&service, "/Spec/Name");
+        let service: Service = decode(service)?;
+        let (id, known) = (service.id, service.spec.name);
         if stack.services.iter().all(|spec| spec["Name"] != known) {
             context.report(&format!("Removing service {known}"));
-            let id = text(&service, "/ID");
             context.client.delete(&format!("/services/{id}")).await?;
         }
     }
@@ -55,13 +56,9 @@ pub(super) async fn remove_unlisted(
     name: &str,
     stack: &Stack,
 ) -> Result<(), CliError> {
-    for (kind, object) in unwanted(context, name, stack).await? {
-        let (id, shown) = match kind {
-            "network" => (text(&object, "/Id"), text(&object, "/Name")),
-            _ => (text(&object, "/ID"), text(&object, "/Spec/Name")),
-        };
+    for (kind, id, shown) in unwanted(context, name, stack).await? {
         context.report(&format!("Removing {kind} {shown}"));
-        remove(context, kind, id).await.map_err(|error| {
+        remove(context, kind, &id).await.map_err(|error| {
             CliError::new(format!(
                 "failed to remove {kind} {shown}: {}",
                 error.message
@@ -71,25 +68,28 @@ pub(super) async fn remove_unlisted(
     Ok(())
 }
 
-/// The stack's secrets, configs and networks that the file does not have.
+/// The kind, id and name of the stack's secrets, configs and networks that the file does not have.
 pub(super) async fn unwanted(
     context: &Context,
     name: &str,
     stack: &Stack,
-) -> Result<Vec<(&'static str, Value)>, CliError> {
+) -> Result<Vec<(&'static str, String, String)>, CliError> {
     let filter = of_stack(name);
     let has = |bodies: &[Value], name: &str| bodies.iter().any(|body| body["Name"] == name);
     let mut all = Vec::new();
     for (kind, bodies) in [("secret", &stack.secrets), ("config", &stack.configs)] {
         for object in list(context, &format!("/{kind}s"), &filter).await? {
             if !has(bodies, versions::versionless_name(&object)) {
-                all.push((kind, object));
+                // A config has a subset of the fields of a secret.
+                let object: Secret = decode(object)?;
+                all.push((kind, object.id, object.spec.name));
             }
         }
     }
     for network in list(context, "/networks", &filter).await? {
-        if !has(&stack.networks, text(&network, "/Name")) {
-            all.push(("network", network));
+        let network: Network = decode(network)?;
+        if !has(&stack.networks, &network.name) {
+            all.push(("network", network.id, network.name));
         }
     }
     Ok(all)
