@@ -100,9 +100,6 @@ pub struct ReplicaImage {
 
 impl ReplicaImage {
     /// The replica in a volume's directory. Completes what a crash has interrupted.
-    ///
-    /// # Errors
-    /// The disk fails.
     pub fn open(dir: &Path) -> Result<Self, ReplicaError> {
         let replica = Self {
             dir: dir.to_owned(),
@@ -158,18 +155,21 @@ impl ReplicaImage {
     }
 
     /// The id of the group snapshot that the replica has, or will have after [`Self::open`].
-    #[must_use]
-    pub fn group_snapshot(&self) -> Option<u64> {
-        group_of(&self.received()).or_else(|| self.stored().ok()??.group)
+    pub fn group_snapshot(&self) -> Result<Option<u64>, ReplicaError> {
+        let failed = FileError::on("read", self.dir.join("copy.json"));
+        match group_of(&self.received())? {
+            None => Ok(self.stored().map_err(failed)?.and_then(|it| it.group)),
+            id => Ok(id),
+        }
     }
 
     /// Keeps the staged changes if `is_committed` says that another volume has applied its part of their snapshot. To
     /// be called before [`Self::open`], which discards them otherwise.
-    ///
-    /// # Errors
-    /// The disk fails.
-    pub fn recover(&self, is_committed: impl FnOnce(u64) -> bool) -> Result<(), ReplicaError> {
-        match group_of(&self.staged()).is_some_and(is_committed) {
+    pub fn recover(
+        &self,
+        is_committed: impl FnOnce(u64) -> Result<bool, ReplicaError>,
+    ) -> Result<(), ReplicaError> {
+        match group_of(&self.staged())?.map_or(Ok(false), is_committed)? {
             true => self.rename(&self.staged(), &self.received()),
             false => Ok(()),
         }
@@ -181,9 +181,6 @@ impl ReplicaImage {
     }
 
     /// Records that nothing has changed up to this snapshot.
-    ///
-    /// # Errors
-    /// The disk fails.
     pub fn confirm(&self, snapshot: Snapshot) -> Result<(), ReplicaError> {
         let group = self.stored().ok().and_then(|stored| stored?.group);
         self.store(&Stored { snapshot, group })
@@ -199,9 +196,6 @@ impl ReplicaImage {
     }
 
     /// The image is no longer a replica: this node writes to it.
-    ///
-    /// # Errors
-    /// The disk fails.
     pub fn become_original(&self) -> Result<(), ReplicaError> {
         remove(&self.dir.join("copy.json"))?;
         // Changes that a power cut brought back would be written over newer ones.
@@ -209,9 +203,6 @@ impl ReplicaImage {
     }
 
     /// Deletes the replica.
-    ///
-    /// # Errors
-    /// The disk fails.
     pub fn delete(&self) -> Result<(), ReplicaError> {
         let files = [
             "received",
@@ -361,8 +352,12 @@ fn open_changes(path: &Path) -> io::Result<(Parcel, BufReader<File>)> {
     Ok((serde_json::from_slice(&line)?, file))
 }
 
-fn group_of(changes: &Path) -> Option<u64> {
-    Some(open_changes(changes).ok()?.0.group?.id)
+fn group_of(changes: &Path) -> Result<Option<u64>, ReplicaError> {
+    match open_changes(changes) {
+        Ok((parcel, _)) => Ok(parcel.group.map(|it| it.id)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(FileError::on("read", changes)(error).into()),
+    }
 }
 
 /// Writes pieces at their offsets; returns the snapshot time at their end.

@@ -262,15 +262,18 @@ fn changes_of_a_group_are_applied_only_with_those_of_the_other_volumes() {
     assert!(matches!(refused, Err(ReplicaError::GroupIncomplete)));
     for (committed, expected) in [(6, (1, None)), (7, (2, Some(7)))] {
         std::fs::write(&staged, &at_crash).unwrap();
-        replica.recover(|id| id == committed).unwrap();
-        assert_eq!(replica.group_snapshot(), expected.1);
+        replica.recover(|id| Ok(id == committed)).unwrap();
+        assert_eq!(replica.group_snapshot().unwrap(), expected.1);
         let replica = ReplicaImage::open(dir.path()).unwrap();
-        let found = (replica.snapshot().unwrap().at, replica.group_snapshot());
+        let found = (
+            replica.snapshot().unwrap().at,
+            replica.group_snapshot().unwrap(),
+        );
         assert_eq!((found, staged.exists()), (expected, false));
     }
     assert!(std::fs::read(replica.image()).unwrap() == std::fs::read(original.image()).unwrap());
     replica.confirm(Snapshot { epoch: 1, at: 3 }).unwrap();
-    assert_eq!(replica.group_snapshot(), Some(7));
+    assert_eq!(replica.group_snapshot().unwrap(), Some(7));
 }
 
 #[test]
@@ -283,4 +286,7 @@ fn a_replica_whose_snapshot_cannot_be_read_is_not_overwritten() {
     let refused = replica.receive(&parcel(Base::Nothing), whole.as_slice(), |_| true);
     assert!(matches!(refused, Err(ReplicaError::File(_))));
     assert_eq!(std::fs::read(replica.image()).unwrap(), b"newer");
+    assert!(replica.group_snapshot().is_err());
+    std::fs::write(dir.path().join("staged"), "{").unwrap();
+    assert!(replica.recover(|_| Ok(false)).is_err());
 }

@@ -14,7 +14,10 @@ use super::read;
 
 /// Why a volume has to stay as it is, if so: a node that has not been heard may be writing to it under a newer lease.
 pub(super) fn blocker(view: &View, id: &str) -> Option<String> {
-    let restored = RestoredNodes::of(view);
+    let restored = match RestoredNodes::of(view) {
+        Ok(restored) => restored,
+        Err(error) => return Some(error.to_string()),
+    };
     let has_lease = |node: &str| {
         let volume = view.volume(id).filter(|it| !it.pending_delete);
         let state = volume.and_then(|it| read(it));
@@ -35,7 +38,7 @@ pub(super) fn take(
     node: &str,
     held: Option<&VolumeAssignment>,
 ) -> Result<(), TxError> {
-    let mut restored = RestoredNodes::of(tx);
+    let mut restored = RestoredNodes::of(tx)?;
     match (restored.nodes.remove(node), held) {
         (false, _) => Ok(()),
         (true, None) => restored.store(tx),
@@ -92,4 +95,28 @@ fn adopt(tx: &mut Tx, held: &VolumeAssignment) -> Result<(), TxError> {
     }
     info!(volume.name = %held.name, "state of a replicated volume taken from a node, because it is newer than the swarm backup");
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use skep_store::records::{Json, Record};
+
+    #[derive(serde::Serialize, serde::Deserialize)]
+    struct Newer {}
+
+    impl Record for Newer {
+        const KIND: &str = RestoredNodes::KIND;
+        const VERSION: u32 = 2;
+        type Encoding = Json;
+    }
+
+    #[tokio::test]
+    async fn unreadable_restored_nodes_block_every_lease() {
+        let store = skep_store::Store::in_memory();
+        let stored = store.update(|tx| Newer {}.put_as(tx, "skep-restored-nodes"));
+        stored.await.unwrap();
+        assert!(blocker(&store.view(), "v1").is_some());
+        assert!(store.update(|tx| take(tx, "n1", None)).await.is_err());
+    }
 }

@@ -123,7 +123,8 @@ impl promotions_server::Promotions for CopiesServer {
 
 impl ReplicatedVolumes {
     fn is_restored(&self, node: &str) -> bool {
-        RestoredNodes::of(&self.store.view()).nodes.contains(node)
+        // Without a readable record, the assignments may be older than what the node has.
+        !RestoredNodes::of(&self.store.view()).is_ok_and(|it| !it.nodes.contains(node))
     }
 
     async fn take_inventory(

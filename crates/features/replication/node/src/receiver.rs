@@ -121,7 +121,7 @@ fn round(volume: &Volume, wire: &mut BlockingLink) -> io::Result<Snapshot> {
             _ => return Err(out_of_turn()),
         }
     };
-    let group_snapshot = replica.group_snapshot();
+    let group_snapshot = replica.group_snapshot().map_err(io::Error::other)?;
     let mut facts = volume.facts.lock();
     facts.group_snapshot = group_snapshot;
     (facts.snapshot_time, facts.refusal, facts.has_image) = (Some(snapshot.at), None, true);
@@ -132,16 +132,24 @@ fn round(volume: &Volume, wire: &mut BlockingLink) -> io::Result<Snapshot> {
 pub(super) fn open(volume: &Volume) -> Result<ReplicaImage, ReplicaError> {
     let at = |volume: &Volume| ReplicaImage::at(&volume.place.dir());
     let is_committed = |id| {
-        let mut siblings = volume.siblings().into_iter();
-        siblings.any(|it| at(&it).group_snapshot() == Some(id))
+        // One sibling proves the commit. Only all of them together disprove it.
+        let mut found = Ok(false);
+        for sibling in volume.siblings() {
+            match at(&sibling).group_snapshot() {
+                Ok(has) if has == Some(id) => return Ok(true),
+                Ok(_) => {}
+                Err(error) => found = Err(error),
+            }
+        }
+        found
     };
     let recovered = at(volume).recover(is_committed);
     let replica = recovered.and_then(|()| ReplicaImage::open(&volume.place.dir()));
     let snapshot = replica.as_ref().ok().and_then(ReplicaImage::snapshot);
-    let group_snapshot = at(volume).group_snapshot();
+    let group_snapshot = at(volume).group_snapshot().ok();
     let mut facts = volume.facts.lock();
-    facts.snapshot_time = snapshot.map(|snapshot| snapshot.at);
-    facts.group_snapshot = group_snapshot;
+    facts.snapshot_time = group_snapshot.and(snapshot).map(|snapshot| snapshot.at);
+    facts.group_snapshot = group_snapshot.flatten();
     replica
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
-use skep_store::records::{Json, Record};
+use skep_store::records::{Json, Record, UnreadableRecord};
 use skep_store::{Tx, TxError, View};
 
 const NAME: &str = "skep-restored-nodes";
@@ -20,9 +20,9 @@ impl Record for RestoredNodes {
 }
 
 impl RestoredNodes {
-    /// Empty if the record cannot be decoded, which the doctor reports.
-    pub fn of(view: &View) -> Self {
-        Self::get(view, NAME).ok().flatten().unwrap_or_default()
+    /// Empty if there is no record.
+    pub fn of(view: &View) -> Result<Self, UnreadableRecord> {
+        Ok(Self::get(view, NAME)?.unwrap_or_default())
     }
 
     /// Stores it, or removes it if none of the nodes is left.

@@ -25,7 +25,8 @@ pub async fn find(daemon: &Daemon, name: &str, search: Search) -> Result<Option<
     };
     let own = daemon.swarm.node_id();
     let mut named = listed.volumes.iter().filter(|it| name_of(it) == name);
-    if let Some(replica_set) = named.find_map(|it| ReplicaSet::of(it).ok()?) {
+    if let Some(replica_set) = named.find_map(|it| ReplicaSet::of(it).transpose()) {
+        let replica_set = replica_set.map_err(|it| ApiError::internal(it.to_string()))?;
         let primary = replica_set.primary().ok_or_else(|| {
             ApiError::invalid(format!(
                 "volume {name} is on no node yet: start its service once"
