@@ -48,10 +48,18 @@ pub fn runs(view: &View, service: &Service) -> Result<ServiceRuns, TxError> {
     })
 }
 
+/// An unreadable record is shown as a failure, because no pending spec can be applied.
+fn hook_state(view: &View, service: &Service) -> HookState {
+    HookState::load(view, &service.id).unwrap_or_else(|error| HookState {
+        failure: Some(error.to_string()),
+        ..HookState::default()
+    })
+}
+
 /// Clients see a pending spec as the service's, so that their next update is based on it. The update status is what
 /// Docker's clients wait for, and print.
 pub fn describe(view: &View, service: &mut Service) {
-    let hook = HookState::load(view, &service.id).unwrap_or_default();
+    let hook = hook_state(view, service);
     let mut time = service.meta.as_ref().and_then(|it| it.updated_at);
     let (state, message) = if let (Some(PendingSpec(spec)), Some(job)) = (hook.pending, hook.job) {
         service.previous_spec = service.spec.replace(spec).filter(|_| !hook.is_first);
@@ -118,10 +126,7 @@ pub fn problems(view: &View, service: &Service) -> Vec<Problem> {
         ..Problem::default()
     };
     let mut found = Vec::new();
-    if let Some(failure) = HookState::load(view, &service.id)
-        .unwrap_or_default()
-        .failure
-    {
+    if let Some(failure) = hook_state(view, service).failure {
         found.push(problem(
             Level::Bad,
             "hook",
@@ -129,7 +134,11 @@ pub fn problems(view: &View, service: &Service) -> Vec<Problem> {
             &failure,
         ));
     }
-    let state = ScheduleState::load(view, &service.id).unwrap_or_default();
+    let state = ScheduleState::load(view, &service.id).unwrap_or_else(|error| {
+        let text = format!("The scheduled runs of {name} are unknown");
+        found.push(problem(Level::Bad, "runs", text, &error.to_string()));
+        ScheduleState::default()
+    });
     let last = state
         .history
         .0
@@ -180,4 +189,30 @@ pub fn problems(view: &View, service: &Service) -> Vec<Problem> {
         ));
     }
     found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use skep_store::records::{Json, Record};
+
+    #[derive(serde::Serialize, serde::Deserialize)]
+    struct Newer {}
+
+    impl Record for Newer {
+        const KIND: &str = HookState::KIND;
+        const VERSION: u32 = 2;
+        type Encoding = Json;
+    }
+
+    #[tokio::test]
+    async fn an_unreadable_hook_is_a_problem() {
+        let store = skep_store::Store::in_memory();
+        let stored = store.update(|tx| Newer {}.put_as(tx, "hook/"));
+        stored.await.unwrap();
+        let mut service = Service::default();
+        assert_eq!(problems(&store.view(), &service)[0].source, "hook");
+        describe(&store.view(), &mut service);
+        assert_eq!(service.update_status.unwrap().state(), UpdateState::Paused);
+    }
 }
