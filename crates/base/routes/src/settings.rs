@@ -49,12 +49,19 @@ impl Settings {
     /// # Errors
     /// Names the invalid label and its allowed values.
     pub fn of(labels: &BTreeMap<String, String>) -> Result<Self, String> {
-        let mut settings = Self::default();
+        let (settings, errors) = Self::read(labels);
+        errors.into_iter().next().map_or(Ok(settings), Err)
+    }
+
+    /// The valid values, and an error for each other one. dockerd and newer releases may have stored those.
+    #[must_use]
+    pub fn read(labels: &BTreeMap<String, String>) -> (Self, Vec<String>) {
+        let (mut settings, mut errors) = (Self::default(), Vec::new());
         for (label, value) in labels {
-            let wrong = |wanted: &str| {
-                Err(format!(
+            let mut wrong = |wanted: &str| {
+                errors.push(format!(
                     "invalid value {value:?} of label {label}: must be {wanted}"
-                ))
+                ));
             };
             match label.as_str() {
                 HTTP_LABELS_LABEL => {
@@ -64,47 +71,44 @@ impl Settings {
                             "caddy" => settings.reads_caddy = true,
                             "containers" => settings.reads_containers = true,
                             _ => {
-                                return wrong(
-                                    "traefik, caddy or traefik,caddy, optionally with containers",
-                                );
+                                wrong("traefik, caddy or traefik,caddy, optionally with containers")
                             }
                         }
                     }
                 }
-                HTTP_LOG_LABEL => {
-                    settings.log = match value.as_str() {
-                        "" | "off" => None,
-                        "combined" => Some(LogFormat::Combined),
-                        "json" => Some(LogFormat::Json),
-                        _ => return wrong("combined, json or off"),
-                    }
-                }
+                HTTP_LOG_LABEL => match value.as_str() {
+                    "" | "off" => {}
+                    "combined" => settings.log = Some(LogFormat::Combined),
+                    "json" => settings.log = Some(LogFormat::Json),
+                    _ => wrong("combined, json or off"),
+                },
                 HTTP_TRUST_LABEL => {
                     for range in items(value) {
                         match crate::traefik::range(range) {
                             Ok(range) => settings.trusted.push(range),
-                            Err(_) => return wrong("comma-separated CIDRs, such as 192.0.2.0/24"),
+                            Err(_) => wrong("comma-separated CIDRs, such as 192.0.2.0/24"),
                         }
                     }
                 }
                 HTTP_PROXY_PROTOCOL_LABEL => match value.as_str() {
                     "true" => settings.has_proxy_protocol = true,
                     "" | "false" => {}
-                    _ => return wrong("true or false"),
+                    _ => wrong("true or false"),
                 },
                 HTTP_CONNECTIONS_LABEL => match value.parse() {
                     Ok(number) if number > 0 => settings.connections_of_client = Some(number),
-                    _ => return wrong("a number above 0"),
+                    _ => wrong("a number above 0"),
                 },
                 _ => {}
             }
         }
         if settings.has_proxy_protocol && settings.trusted.is_empty() {
-            return Err(format!(
+            settings.has_proxy_protocol = false;
+            errors.push(format!(
                 "label {HTTP_PROXY_PROTOCOL_LABEL} needs {HTTP_TRUST_LABEL}: the CIDRs of the trusted proxies"
             ));
         }
-        Ok(settings)
+        (settings, errors)
     }
 
     /// Applies the settings to a finished table.
@@ -140,6 +144,13 @@ mod tests {
         let labels = labels.iter();
         let labels = labels.map(|(label, value)| ((*label).to_owned(), (*value).to_owned()));
         Settings::of(&labels.collect())
+    }
+
+    #[test]
+    fn an_invalid_value_leaves_the_others_in_force() {
+        let labels = [(HTTP_LABELS_LABEL.to_owned(), "nginx,traefik".to_owned())];
+        let (read, errors) = Settings::read(&labels.into());
+        assert_eq!((read.reads_traefik, errors.len()), (true, 1));
     }
 
     #[test]

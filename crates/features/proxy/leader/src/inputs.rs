@@ -10,7 +10,7 @@ use skep_objects::swarmkit::{
 };
 use skep_objects::{HTTP_PAGE_LABEL, MIDDLEWARES_LABEL, VERSION_OF_LABEL};
 use skep_routes::{Address, Peer, Routing, ServiceInfo, Settings};
-use skep_store::records::Record as _;
+use skep_store::records::{Record as _, UnreadableRecord};
 use skep_store::{StoreObject as _, Tx, TxError, View};
 
 use crate::containers::NodeContainers;
@@ -214,12 +214,22 @@ fn secrets(container: &ContainerSpec) -> BTreeMap<String, String> {
     secrets.collect()
 }
 
+/// The values that [`settings`] skips.
+pub(super) fn unreadable_settings(view: &View) -> Vec<UnreadableRecord> {
+    let labels = view.the_cluster().and_then(|it| labels_of_swarm(it));
+    let errors = labels.into_iter().flat_map(|it| Settings::read(it).1);
+    let record = |cause| UnreadableRecord {
+        name: "Spec.Labels".to_owned(),
+        cause,
+    };
+    errors.map(record).collect()
+}
+
 /// The swarm's settings, with the texts of the configs that they name.
 pub(super) fn settings(view: &View) -> Settings {
     let cluster = view.the_cluster();
     let labels = cluster.and_then(|cluster| labels_of_swarm(cluster));
-    // Wrong ones were refused.
-    let settings = labels.and_then(|labels| Settings::of(labels).ok());
+    let settings = labels.map(|labels| Settings::read(labels).0);
     let mut settings = settings.unwrap_or_default();
     let is_file = |config: &&Arc<Config>| {
         let annotations = config

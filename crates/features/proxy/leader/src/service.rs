@@ -135,6 +135,7 @@ impl Diagnostics for ProxyLeader {
             DomainOwner::unreadable(view),
             NodeContainers::unreadable(view),
             PrivateCa::unreadable(view),
+            inputs::unreadable_settings(view),
         ]
         .concat()
     }
