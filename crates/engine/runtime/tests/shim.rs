@@ -168,6 +168,18 @@ fn a_killed_shim_takes_its_container_along_and_is_recovered() {
     bundle.assert_clean();
 }
 
+#[test]
+fn a_lack_of_descriptors_is_not_the_end_of_a_container() {
+    use rustix::process::{Resource::Nofile, Rlimit, getrlimit, setrlimit};
+    // nextest gives each test its own process.
+    let (bundle, limit) = (Bundle::new(&["true"]), getrlimit(Nofile));
+    let current = Some(0);
+    setrlimit(Nofile, Rlimit { current, ..limit }).unwrap();
+    let found = shim::find(&bundle.dir);
+    setrlimit(Nofile, limit).unwrap();
+    assert!(matches!(found, Ok(ShimStatus::Silent)));
+}
+
 fn rustix_kill(pid: i32) {
     let pid = rustix::process::Pid::from_raw(pid).unwrap();
     rustix::process::kill_process(pid, rustix::process::Signal::KILL).unwrap();

@@ -79,7 +79,8 @@ impl SpawnedShim {
 pub enum ShimStatus {
     /// The shim lives: the connection.
     Running(UnixStream),
-    /// The shim is alive but accepts no connection: it is stopped and its backlog is full.
+    /// The shim is alive but accepts no connection: it is stopped and its backlog is full. Also if this process
+    /// has no file descriptor to find out.
     Silent,
     /// The container has ended.
     Ended(ExitRecord),
@@ -89,6 +90,14 @@ pub enum ShimStatus {
 
 /// Looks for the shim of the bundle directory `dir`, after a restart of the daemon for example.
 pub fn find(dir: &Path) -> Result<ShimStatus, ShimError> {
+    probe(dir).or_else(|error| match dir.join(files::EXIT).try_exists() {
+        // Without a free descriptor, opening a missing file fails with another error. The container may still run.
+        Ok(false) => Ok(ShimStatus::Silent),
+        Ok(true) | Err(_) => Err(error),
+    })
+}
+
+fn probe(dir: &Path) -> Result<ShimStatus, ShimError> {
     if let Some(exit) = ExitRecord::load(dir)? {
         return Ok(ShimStatus::Ended(exit));
     }

@@ -128,10 +128,11 @@ impl Lifecycle {
         }
         let bundle = container.bundle.clone();
         let found = if bundle.exists() {
-            blocking(move || skep_runtime::shim::find(&bundle))
-                .await
-                .ok()
-                .and_then(std::result::Result::ok)
+            let found = blocking(move || skep_runtime::shim::find(&bundle)).await;
+            if let Ok(Err(error)) = &found {
+                tracing::warn!(container.id = %container.id, %error, "reading the exit status of a container failed");
+            }
+            found.ok().and_then(std::result::Result::ok)
         } else {
             None
         };
