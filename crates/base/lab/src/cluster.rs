@@ -57,11 +57,6 @@ impl Cluster {
         }
     }
 
-    /// How many of the hosts are managers.
-    pub fn manager_count(&self) -> usize {
-        self.managers
-    }
-
     /// The index in `hosts` of the current leader. Waits for an election to end.
     pub fn leader(&self) -> Result<usize> {
         let managers = &self.hosts[..self.managers];

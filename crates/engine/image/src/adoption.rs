@@ -77,11 +77,6 @@ impl Adoption {
         }
     }
 
-    /// Whether a layer is here already: then it takes no time.
-    pub fn has_layer(&self, diff_id: &str) -> bool {
-        self.images.0.layers.has(diff_id)
-    }
-
     /// Takes in a layer, unless it is here: `fill` makes a directory of the given path with the layer's files, and gives the
     /// bytes in them.
     ///

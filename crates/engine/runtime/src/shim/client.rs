@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{PipeReader, Read};
-use std::os::fd::{AsFd, BorrowedFd};
+use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -54,11 +54,6 @@ pub fn spawn(dir: &Path, program: &Path) -> Result<SpawnedShim, ShimError> {
 }
 
 impl SpawnedShim {
-    /// Becomes readable once [`SpawnedShim::wait_ready`] no longer blocks.
-    pub fn ready_fd(&self) -> BorrowedFd<'_> {
-        self.ready.as_fd()
-    }
-
     /// Waits until the container is created, or could not be. Blocks: call it off the async threads.
     /// After a failure nothing is left of the container, and the shim has ended.
     pub fn wait_ready(mut self) -> Result<ShimState, ShimError> {
