@@ -45,3 +45,11 @@ impl Error for FileError {
         Some(&self.source)
     }
 }
+
+/// Treats a missing file as success, for operations such as removal.
+pub fn ignore_not_found<T>(result: io::Result<T>) -> io::Result<()> {
+    match result {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+        _ => Ok(()),
+    }
+}

@@ -20,7 +20,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-pub use error::FileError;
+pub use error::{FileError, ignore_not_found};
 pub use user_namespace::{in_user_namespace, opaque_attribute};
 
 /// What a power failure after the replacement may destroy. A crash of the program alone destroys

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use skep_client::TlsFiles;
-use skep_files::{Durability, NewFile};
+use skep_files::{Durability, NewFile, ignore_not_found};
 
 use crate::caller::env;
 use crate::context::{Context, DEFAULT};
@@ -217,22 +217,14 @@ impl StoredContext {
         let Some(dir) = self.tls_dir.as_ref().map(|dir| dir.join("docker")) else {
             return Ok(());
         };
-        match std::fs::remove_dir_all(&dir) {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-                Err(CliError::new(format!("remove {}: {error}", dir.display())))
-            }
-            _ => Ok(()),
-        }
+        ignore_not_found(std::fs::remove_dir_all(&dir))
+            .map_err(|error| CliError::new(format!("remove {}: {error}", dir.display())))
     }
 
     pub(crate) fn remove(&self) -> Result<(), CliError> {
         for dir in [&self.meta_dir, &self.tls_dir].into_iter().flatten() {
-            match std::fs::remove_dir_all(dir) {
-                Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-                    return Err(CliError::new(format!("remove {}: {error}", dir.display())));
-                }
-                _ => {}
-            }
+            ignore_not_found(std::fs::remove_dir_all(dir))
+                .map_err(|error| CliError::new(format!("remove {}: {error}", dir.display())))?;
         }
         Ok(())
     }

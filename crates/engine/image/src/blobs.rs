@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use sha2::{Digest, Sha256};
+use skep_files::ignore_not_found;
 
 use super::ImageError;
 
@@ -182,12 +183,7 @@ impl Blobs {
 
     pub fn remove(&self, digest: &str) -> Result<(), ImageError> {
         let path = self.path(digest);
-        match fs::remove_file(&path) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                Err(ImageError::io("remove", path)(error))
-            }
-            _ => Ok(()),
-        }
+        ignore_not_found(fs::remove_file(&path)).map_err(ImageError::io("remove", path))
     }
 
     pub fn list(&self) -> Result<Vec<String>, ImageError> {

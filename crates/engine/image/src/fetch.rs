@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use digest_io::IoWrapper;
 use oci_spec::image::Descriptor;
 use sha2::{Digest as _, Sha256};
+use skep_files::ignore_not_found;
 use tokio::fs::File;
 use tokio::io::{AsyncSeekExt as _, AsyncWriteExt as _};
 use tracing::debug;
@@ -335,10 +336,5 @@ async fn hash_of_file(path: PathBuf) -> Result<(Sha256, u64), ImageError> {
 }
 
 fn remove_partial(path: &Path) -> Result<(), ImageError> {
-    match std::fs::remove_file(path) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            Err(ImageError::io("remove", path)(error))
-        }
-        _ => Ok(()),
-    }
+    ignore_not_found(std::fs::remove_file(path)).map_err(ImageError::io("remove", path))
 }

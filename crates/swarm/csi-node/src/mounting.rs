@@ -1,6 +1,5 @@
 //! The actor that mounts one volume on this node and releases it, as [`step::next`] says.
 
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,6 +10,7 @@ use skep_csi::messages::{
     NodeStageVolumeRequest, NodeUnpublishVolumeRequest, NodeUnstageVolumeRequest,
 };
 use skep_csi::{CsiError, capability};
+use skep_files::ignore_not_found;
 use skep_objects::swarmkit::VolumeAssignment;
 use skep_objects::swarmkit::update_volume_status_request::VolumeStatusUpdate;
 use skep_plugin::PluginUse;
@@ -315,10 +315,5 @@ async fn remove_empty(path: &Path) -> Result<(), String> {
         true => tokio::fs::remove_dir(path).await,
         false => tokio::fs::remove_file(path).await,
     };
-    match removed {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            Err(format!("remove {}: {error}", path.display()))
-        }
-        _ => Ok(()),
-    }
+    ignore_not_found(removed).map_err(|error| format!("remove {}: {error}", path.display()))
 }

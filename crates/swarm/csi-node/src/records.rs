@@ -8,7 +8,7 @@ use std::io;
 use std::path::PathBuf;
 
 use prost::Message;
-use skep_files::Durability;
+use skep_files::{Durability, ignore_not_found};
 use skep_objects::swarmkit::VolumeAssignment;
 use tracing::error;
 
@@ -57,10 +57,7 @@ impl Records {
     }
 
     pub(super) fn remove(&self, id: &str) -> io::Result<()> {
-        match std::fs::remove_file(self.0.join(id)) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-            _ => Ok(()),
-        }
+        ignore_not_found(std::fs::remove_file(self.0.join(id)))
     }
 }
 

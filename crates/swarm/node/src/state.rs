@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use skep_files::Durability;
+use skep_files::{Durability, ignore_not_found};
 use skep_objects::swarmkit::Peer;
 
 /// Why settings cannot be read or written.
@@ -149,10 +149,7 @@ impl StateDir {
 
     /// Removes everything: the node is no longer a member.
     pub fn clear(&self) -> Result<(), StateError> {
-        match fs::remove_dir_all(&self.dir) {
-            Err(e) if e.kind() != io::ErrorKind::NotFound => Err(io_error("remove", &self.dir)(e)),
-            _ => Ok(()),
-        }
+        ignore_not_found(fs::remove_dir_all(&self.dir)).map_err(io_error("remove", &self.dir))
     }
 }
 

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use skep_files::ignore_not_found;
 use skep_image::Images;
 use skep_image::tree::TempTree;
 use skep_objects::ids::new_hex_id;
@@ -56,12 +57,8 @@ impl Cache {
     /// Loads the cache from disk and removes unusable entries. Blocks.
     pub fn open(root: &Path, images: Images) -> Result<Self, BuildError> {
         let scratch = root.join("scratch");
-        match skep_image::tree::remove_all(&scratch) {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-                return Err(BuildError::io("remove", scratch)(error));
-            }
-            _ => {}
-        }
+        ignore_not_found(skep_image::tree::remove_all(&scratch))
+            .map_err(BuildError::io("remove", scratch))?;
         for dir in ["scratch", "snapshots", "mounts", "folders"] {
             let dir = root.join(dir);
             fs::create_dir_all(&dir).map_err(BuildError::io("create", dir))?;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use skep_files::ignore_not_found;
 use skep_net::Cidr;
 use skep_objects::ErrorKind;
 use skep_objects::api::network as api;
@@ -217,12 +218,7 @@ impl Networks {
         self.release_pools(network).await;
         self.state().plugin_uses.remove(&network.id);
         let path = self.0.dir.join(format!("{}.json", network.id));
-        match std::fs::remove_file(&path) {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-                Err(EngineError::io("remove", path)(error))
-            }
-            _ => Ok(()),
-        }
+        ignore_not_found(std::fs::remove_file(&path)).map_err(EngineError::io("remove", path))
     }
 
     /// Makes `none`, `host` and `bridge` where they are missing, and puts all in the kernel.

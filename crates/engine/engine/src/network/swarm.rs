@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use skep_files::ignore_not_found;
 use skep_net::{Cidr, IngressSpec, SwarmSpec};
 use skep_objects::{skep_v1, swarmkit};
 
@@ -55,12 +56,7 @@ impl Networks {
         if member {
             return std::fs::write(&path, b"").map_err(EngineError::io("write", path));
         }
-        match std::fs::remove_file(&path) {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-                Err(EngineError::io("remove", path)(error))
-            }
-            _ => Ok(()),
-        }
+        ignore_not_found(std::fs::remove_file(&path)).map_err(EngineError::io("remove", path))
     }
 
     async fn forget_swarm(&self) -> Result<()> {

@@ -5,6 +5,7 @@
 
 use std::path::{Path, PathBuf};
 
+use skep_files::ignore_not_found;
 use skep_runtime::device_mount::{self, DeviceMount};
 
 use crate::error::{EngineError, Result};
@@ -43,12 +44,8 @@ pub(super) fn unmount_below(folder: &Path) -> Result<()> {
 /// Removes a folder with all its files, once nothing is mounted in it.
 pub(super) fn remove_folder(folder: &Path) -> Result<()> {
     unmount_below(folder)?;
-    match skep_image::tree::remove_all(folder) {
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-            Err(EngineError::io("remove", folder)(error))
-        }
-        _ => Ok(()),
-    }
+    ignore_not_found(skep_image::tree::remove_all(folder))
+        .map_err(EngineError::io("remove", folder))
 }
 
 /// Mounts in a folder, in the order in which they were made.

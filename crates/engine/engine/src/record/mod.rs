@@ -18,6 +18,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+use skep_files::ignore_not_found;
 use skep_objects::api::container::{Config, HostConfig, MountPoint};
 use skep_objects::api::network::EndpointSettings;
 
@@ -175,12 +176,7 @@ impl Record {
 pub(crate) fn sync_new(dir: &Path) -> Result<()> {
     let path = dir.join(FILE);
     let synced = std::fs::File::open(&path).and_then(|file| file.sync_all());
-    match synced {
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-            Err(EngineError::io("sync", path)(error))
-        }
-        _ => Ok(()),
-    }
+    ignore_not_found(synced).map_err(EngineError::io("sync", path))
 }
 
 #[cfg(test)]

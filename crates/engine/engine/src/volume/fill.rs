@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 use rustix::io::Errno;
+use skep_files::ignore_not_found;
 use skep_image::tree::TreeCopy;
 use skep_image::tree::file::{Policy, take_attributes};
 
@@ -110,19 +111,9 @@ fn path_of(dir: &impl AsRawFd) -> PathBuf {
 }
 
 fn forget(note: &Path) -> Result<()> {
-    match std::fs::remove_file(note) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            Err(EngineError::io("remove", note)(error))
-        }
-        _ => Ok(()),
-    }
+    ignore_not_found(std::fs::remove_file(note)).map_err(EngineError::io("remove", note))
 }
 
 fn remove(dir: &Path) -> Result<()> {
-    match skep_image::tree::remove_all(dir) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            Err(EngineError::io("remove", dir)(error))
-        }
-        _ => Ok(()),
-    }
+    ignore_not_found(skep_image::tree::remove_all(dir)).map_err(EngineError::io("remove", dir))
 }

@@ -1,6 +1,24 @@
-//! Reads the answers of both engines, whose fields differ from release to release.
+//! Reads JSON files, and the answers of both engines, whose fields differ from release to release.
 
+use std::io::ErrorKind;
+use std::path::Path;
+
+use serde::de::DeserializeOwned;
 use serde_json::Value;
+use skep_files::FileError;
+
+use crate::error::{AdoptError, Result};
+
+/// `None` if the file does not exist.
+pub(crate) fn read_optional<T: DeserializeOwned>(path: &Path) -> Result<Option<T>> {
+    let text = match std::fs::read(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+        text => text.map_err(FileError::on("read", path))?,
+    };
+    serde_json::from_slice(&text)
+        .map(Some)
+        .map_err(|error| AdoptError::content(path, error))
+}
 
 pub(crate) fn each(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()

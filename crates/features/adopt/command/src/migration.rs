@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
@@ -17,6 +16,7 @@ use crate::error::{AdoptError, Result};
 use crate::host::{Api, Host, adoption};
 use crate::inventory::Inventory;
 use crate::journal::Journal;
+use crate::json::read_optional;
 use crate::systemd;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -68,15 +68,7 @@ pub(crate) struct Migration {
 impl Migration {
     /// The migration of this data root, if there is one.
     pub fn load(skep: &Path) -> Result<Option<Self>> {
-        let path = path(skep);
-        let text = match fs::read(&path) {
-            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-            text => text.map_err(FileError::on("read", &path))?,
-        };
-        let migration = serde_json::from_slice(&text);
-        migration
-            .map(Some)
-            .map_err(|error| AdoptError::content(path, error))
+        read_optional(&path(skep))
     }
 
     pub fn save(&self) -> Result<()> {

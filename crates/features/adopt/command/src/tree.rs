@@ -1,10 +1,9 @@
 //! Hard-links and removes directory trees.
 
 use std::fs;
-use std::io::ErrorKind;
 use std::path::Path;
 
-use skep_files::FileError;
+use skep_files::{FileError, ignore_not_found};
 use skep_image::tree::TreeCopy;
 
 use crate::error::{AdoptError, Result};
@@ -34,12 +33,7 @@ pub(crate) fn remove(path: &Path) -> Result<()> {
         Ok(_) => fs::remove_file(path),
         Err(error) => Err(error),
     };
-    match removed {
-        Err(error) if error.kind() != ErrorKind::NotFound => {
-            Err(FileError::on("remove", path)(error).into())
-        }
-        _ => Ok(()),
-    }
+    Ok(ignore_not_found(removed).map_err(FileError::on("remove", path))?)
 }
 
 /// Whether this is a directory with nothing but directories in it, at any depth.

@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::FallocateFlags;
 use serde::{Deserialize, Serialize};
-use skep_files::{Durability, FileError};
+use skep_files::{Durability, FileError, ignore_not_found};
 
 use crate::stream::{Piece, PieceReader, PieceWriter};
 
@@ -382,10 +382,5 @@ fn create(path: &Path) -> io::Result<File> {
 }
 
 fn remove(path: &Path) -> Result<(), ReplicaError> {
-    match fs::remove_file(path) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            Err(FileError::on("remove", path)(error).into())
-        }
-        _ => Ok(()),
-    }
+    Ok(ignore_not_found(fs::remove_file(path)).map_err(FileError::on("remove", path))?)
 }

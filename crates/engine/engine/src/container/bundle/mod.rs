@@ -8,6 +8,7 @@ mod shared_namespaces;
 use std::path::Path;
 use std::sync::Arc;
 
+use skep_files::ignore_not_found;
 use skep_image::layered_root::LayeredRoot;
 use skep_plugin::Plugins;
 use skep_runtime::systemd;
@@ -55,12 +56,8 @@ impl Bundles {
 
 /// Creates an empty bundle directory, so that no file of an earlier run is mistaken for a new one.
 pub(in crate::container) fn fresh_bundle(bundle: &Path) -> Result<()> {
-    match shared_memory::remove_bundle(bundle) {
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-            return Err(EngineError::io("remove", bundle)(error));
-        }
-        _ => {}
-    }
+    ignore_not_found(shared_memory::remove_bundle(bundle))
+        .map_err(EngineError::io("remove", bundle))?;
     std::fs::create_dir(bundle).map_err(EngineError::io("create", bundle))
 }
 

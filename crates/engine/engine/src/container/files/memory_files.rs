@@ -12,6 +12,7 @@ use nix::errno::Errno;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sys::statfs::{FsType, TMPFS_MAGIC, statfs};
 use parking_lot::Mutex;
+use skep_files::ignore_not_found;
 use skep_image::archive::OwnerMap;
 
 use crate::container::spec::oci;
@@ -156,12 +157,7 @@ fn make_dir(dir: &Path) -> Result<()> {
 }
 
 fn remove_tree(dir: &Path) -> Result<()> {
-    match std::fs::remove_dir_all(dir) {
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-            Err(EngineError::io("remove", dir)(error))
-        }
-        _ => Ok(()),
-    }
+    ignore_not_found(std::fs::remove_dir_all(dir)).map_err(EngineError::io("remove", dir))
 }
 
 fn write_file(path: &Path, file: &InMemoryFile, ids: Option<&OwnerMap>) -> Result<()> {

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use skep_files::ignore_not_found;
 use tracing::Instrument;
 
 use crate::background::blocking;
@@ -183,11 +184,8 @@ fn refuse_running(container: &Container, status: &str) -> EngineError {
 
 /// The record is removed last, so that a removal can be repeated after a crash.
 fn remove_dirs(dir: &Path, bundle: &Path) -> Result<()> {
-    let gone = |path: &Path, result: std::io::Result<()>| match result {
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-            Err(EngineError::io("remove", path)(error))
-        }
-        _ => Ok(()),
+    let gone = |path: &Path, result: std::io::Result<()>| {
+        ignore_not_found(result).map_err(EngineError::io("remove", path))
     };
     gone(bundle, shared_memory::remove_bundle(bundle))?;
     if let Ok(entries) = std::fs::read_dir(dir) {

@@ -13,7 +13,6 @@ mod view;
 
 use std::collections::HashMap;
 use std::fs::{self, File};
-use std::io::ErrorKind;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
@@ -25,6 +24,7 @@ use self::mirror::{Known, Mirror};
 pub(crate) use self::view::Form;
 use self::view::View;
 use crate::error::{AdoptError, Result};
+use crate::json::read_optional;
 use crate::owners::Owners;
 
 const ABOUT: &str = "about.json";
@@ -75,15 +75,7 @@ struct About {
 
 impl About {
     fn read(copy: &Path) -> Result<Option<Self>> {
-        let path = copy.join(ABOUT);
-        let text = match fs::read(&path) {
-            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-            text => text.map_err(FileError::on("read", &path))?,
-        };
-        let about = serde_json::from_slice(&text);
-        about
-            .map(Some)
-            .map_err(|error| AdoptError::content(path, error))
+        read_optional(&copy.join(ABOUT))
     }
 
     fn write(&self, copy: &Path) -> Result<()> {

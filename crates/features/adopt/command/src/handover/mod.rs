@@ -10,8 +10,6 @@ mod neighbours;
 mod order;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -22,6 +20,7 @@ use skep_files::{Durability, FileError};
 use crate::error::{AdoptError, Result};
 use crate::host::{Api, adoption};
 use crate::journal::{Journal, Step};
+use crate::json::read_optional;
 use crate::migration::Migration;
 use crate::{leftovers, start, tree};
 use live::LiveContainer;
@@ -90,12 +89,7 @@ fn path(skep: &Path) -> PathBuf {
 }
 
 fn load(skep: &Path) -> Result<Vec<Wave>> {
-    let path = path(skep);
-    let text = match fs::read(&path) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
-        text => text.map_err(FileError::on("read", &path))?,
-    };
-    serde_json::from_slice(&text).map_err(|error| AdoptError::content(path, error))
+    Ok(read_optional(&path(skep))?.unwrap_or_default())
 }
 
 fn save(skep: &Path, waves: &[Wave]) -> Result<()> {

@@ -1,7 +1,5 @@
 //! `docker-state.json`: dockerd's record of its node's addresses, beside SwarmKit's own files.
 
-use std::fs;
-use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::path::Path;
 
@@ -12,6 +10,7 @@ use skep_node::Settings;
 use skep_node::address::{Addresses, host_addresses};
 
 use crate::error::{AdoptError, Result};
+use crate::json::read_optional;
 
 const FILE: &str = "docker-state.json";
 
@@ -33,15 +32,7 @@ pub(super) struct DockerState {
 impl DockerState {
     /// Reads it from the swarm's directory; none outside a swarm.
     pub fn read(dir: &Path) -> Result<Option<Self>> {
-        let path = dir.join(FILE);
-        let text = match fs::read(&path) {
-            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-            text => text.map_err(FileError::on("read", &path))?,
-        };
-        let state = serde_json::from_slice(&text);
-        state
-            .map(Some)
-            .map_err(|error| AdoptError::content(&path, error))
+        read_optional(&dir.join(FILE))
     }
 
     pub fn write(&self, dir: &Path) -> Result<()> {

@@ -14,13 +14,12 @@ mod node_files;
 mod survey;
 
 use std::fs;
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use skep_cli::{Echo, prompt};
-use skep_files::FileError;
+use skep_files::{FileError, ignore_not_found};
 use skep_rpc::{Kek, NodeFiles};
 
 use self::docker_state::DockerState;
@@ -278,10 +277,5 @@ fn returned_dir(host: &Host) -> PathBuf {
 }
 
 fn remove(dir: &Path) -> Result<()> {
-    match fs::remove_dir_all(dir) {
-        Err(error) if error.kind() != ErrorKind::NotFound => {
-            Err(FileError::on("remove", dir)(error).into())
-        }
-        _ => Ok(()),
-    }
+    Ok(ignore_not_found(fs::remove_dir_all(dir)).map_err(FileError::on("remove", dir))?)
 }
