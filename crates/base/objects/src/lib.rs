@@ -39,6 +39,7 @@ pub mod jobs;
 pub mod kernel;
 pub mod labels;
 pub mod local_data;
+mod messages;
 pub mod platform;
 pub mod problems;
 pub mod records;

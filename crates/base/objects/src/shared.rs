@@ -145,16 +145,10 @@ mod tests {
     use prost::Message;
 
     use super::Shared;
-    use crate::swarmkit::{ContainerSpec, Driver, Task, TaskSpec, task_spec::Runtime};
+    use crate::swarmkit::{ContainerSpec, Driver, Task, TaskSpec};
 
     fn spec(image: &str) -> TaskSpec {
-        TaskSpec {
-            runtime: Some(Runtime::Container(ContainerSpec {
-                image: image.into(),
-                ..Default::default()
-            })),
-            ..Default::default()
-        }
+        TaskSpec::with_container(ContainerSpec::with_image(image))
     }
 
     #[test]

@@ -24,10 +24,7 @@ fn overlay() -> swarmkit::Network {
     swarmkit::Network {
         id: "overlay1".to_owned(),
         spec: Some(swarmkit::NetworkSpec {
-            annotations: Some(swarmkit::Annotations {
-                name: "web".to_owned(),
-                ..Default::default()
-            }),
+            annotations: Some(swarmkit::Annotations::named("web")),
             ..Default::default()
         }),
         driver_state: Some(swarmkit::Driver {

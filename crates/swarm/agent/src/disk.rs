@@ -244,10 +244,7 @@ mod tests {
                 }
                 .into(),
             ),
-            status: Some(TaskStatus {
-                state: TaskState::Running.into(),
-                ..Default::default()
-            }),
+            status: Some(TaskStatus::with_state(TaskState::Running)),
             ..Default::default()
         }
     }

@@ -95,10 +95,7 @@ mod tests {
     use skep_objects::swarmkit::TaskState;
 
     fn status(state: TaskState) -> TaskStatus {
-        TaskStatus {
-            state: state.into(),
-            ..Default::default()
-        }
+        TaskStatus::with_state(state)
     }
 
     fn states(batch: &[TaskStatusUpdate]) -> Vec<(String, i32)> {

@@ -103,10 +103,7 @@ fn node(number: usize) -> Node {
 
 fn task_spec() -> TaskSpec {
     TaskSpec {
-        runtime: Some(Runtime::Container(ContainerSpec {
-            image: "nginx".to_owned(),
-            ..Default::default()
-        })),
+        runtime: Some(Runtime::Container(ContainerSpec::with_image("nginx"))),
         placement: Some(PlacementSpec {
             constraints: vec![
                 "node.labels.disk==ssd".to_owned(),
@@ -163,10 +160,7 @@ fn service(number: usize, replicas: u64) -> Service {
         id: new_id(),
         spec_version: Some(Version::default()),
         spec: Some(ServiceSpec {
-            annotations: Some(Annotations {
-                name: format!("s{number}"),
-                ..Default::default()
-            }),
+            annotations: Some(Annotations::named(format!("s{number}"))),
             mode: Some(Mode::Replicated(ReplicatedService { replicas })),
             task: Some(task_spec().into()),
             ..Default::default()

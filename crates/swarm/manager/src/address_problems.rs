@@ -112,10 +112,7 @@ mod tests {
             id: name.to_owned(),
             driver_state: ingress.then(Driver::default),
             spec: Some(NetworkSpec {
-                annotations: Some(Annotations {
-                    name: name.to_owned(),
-                    ..Annotations::default()
-                }),
+                annotations: Some(Annotations::named(name)),
                 ingress,
                 ..NetworkSpec::default()
             }),

@@ -32,12 +32,12 @@ impl AuthPorts {
 }
 
 pub fn labels(service: &Service) -> Option<&BTreeMap<String, String>> {
-    let annotations = service.spec.as_ref()?.annotations.as_ref()?;
+    let annotations = service.annotations()?;
     Some(&annotations.labels)
 }
 
 pub fn labels_of_swarm(cluster: &Cluster) -> Option<&BTreeMap<String, String>> {
-    let annotations = cluster.spec.as_ref()?.annotations.as_ref()?;
+    let annotations = cluster.annotations()?;
     Some(&annotations.labels)
 }
 

@@ -13,7 +13,7 @@ use skep_objects::swarmkit::{Secret, Task, task_spec::Runtime};
 use skep_store::{StoreObject as _, View};
 
 fn label<'a>(secret: &'a Secret, name: &str) -> Option<&'a str> {
-    let annotations = secret.spec.as_ref()?.annotations.as_ref()?;
+    let annotations = secret.annotations()?;
     annotations.labels.get(name).map(String::as_str)
 }
 
@@ -105,17 +105,11 @@ mod tests {
     }
 
     fn task(image: &str, own: Option<&str>) -> Task {
-        let mut container = ContainerSpec {
-            image: image.into(),
-            ..ContainerSpec::default()
-        };
+        let mut container = ContainerSpec::with_image(image);
         if let Some(own) = own {
             container.pull_options.get_or_insert_default().registry_auth = own.into();
         }
-        let spec = TaskSpec {
-            runtime: Some(Runtime::Container(container)),
-            ..TaskSpec::default()
-        };
+        let spec = TaskSpec::with_container(container);
         Task {
             spec: Some(spec.into()),
             ..Task::default()

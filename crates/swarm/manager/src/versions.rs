@@ -14,13 +14,11 @@ pub fn newest_secret_of<'a>(
     all: impl Iterator<Item = &'a Secret>,
     name: &str,
 ) -> Option<&'a Secret> {
-    newest(all, name, |it| it.spec.as_ref()?.annotations.as_ref())
+    newest(all, name, |it| it.annotations())
 }
 
 pub fn newest_config<'a>(view: &'a View, name: &str) -> Option<&'a Config> {
-    newest(view.configs().map(Arc::as_ref), name, |it| {
-        it.spec.as_ref()?.annotations.as_ref()
-    })
+    newest(view.configs().map(Arc::as_ref), name, |it| it.annotations())
 }
 
 /// Makes an object that is created under the name of existing versions the newest of them. Docker's clients do not know

@@ -25,25 +25,16 @@ pub fn event(change: &Change) -> Option<Event> {
         Object::Service(service) => ("service", of_service(service, old)),
         Object::Node(node) => ("node", of_node(node, old)),
         Object::Network(network) => {
-            let spec = network
-                .spec
-                .as_ref()
-                .and_then(|spec| spec.annotations.as_ref());
+            let spec = network.annotations();
             ("network", named(spec))
         }
         Object::Secret(secret) => {
-            let spec = secret
-                .spec
-                .as_ref()
-                .and_then(|spec| spec.annotations.as_ref());
+            let spec = secret.annotations();
             ("secret", named(spec))
         }
         Object::Config(config) if is_dashboard_config(config) => ("dashboard", Attributes::new()),
         Object::Config(config) => {
-            let spec = config
-                .spec
-                .as_ref()
-                .and_then(|spec| spec.annotations.as_ref());
+            let spec = config.annotations();
             ("config", named(spec))
         }
         _ => return None,
@@ -142,10 +133,7 @@ fn update_state(service: &proto::Service) -> String {
 
 fn of_node(node: &proto::Node, old: Option<&Object>) -> Attributes {
     let name = |node: &proto::Node| {
-        let given = node
-            .spec
-            .as_ref()
-            .and_then(|spec| spec.annotations.as_ref());
+        let given = node.annotations();
         let given = given
             .map(|annotations| annotations.name.clone())
             .unwrap_or_default();
@@ -201,25 +189,13 @@ mod tests {
     use super::*;
 
     fn service(replicas: u64, image: &str) -> Object {
-        let container = proto::ContainerSpec {
-            image: image.into(),
-            ..Default::default()
-        };
+        let container = proto::ContainerSpec::with_image(image);
         Object::Service(Arc::new(proto::Service {
             id: "s1".into(),
             spec: Some(proto::ServiceSpec {
-                annotations: Some(proto::Annotations {
-                    name: "web".into(),
-                    ..Default::default()
-                }),
+                annotations: Some(proto::Annotations::named("web")),
                 mode: Some(Mode::Replicated(proto::ReplicatedService { replicas })),
-                task: Some(
-                    proto::TaskSpec {
-                        runtime: Some(proto::task_spec::Runtime::Container(container)),
-                        ..Default::default()
-                    }
-                    .into(),
-                ),
+                task: Some(proto::TaskSpec::with_container(container).into()),
                 ..Default::default()
             }),
             ..Default::default()

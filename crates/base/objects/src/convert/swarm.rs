@@ -115,10 +115,7 @@ fn from_spec(spec: &proto::ClusterSpec) -> api::SwarmSpec {
 pub fn default_spec() -> proto::ClusterSpec {
     #[allow(deprecated)] // the field must be named
     proto::ClusterSpec {
-        annotations: Some(proto::Annotations {
-            name: "default".to_owned(),
-            ..proto::Annotations::default()
-        }),
+        annotations: Some(proto::Annotations::named("default")),
         acceptance_policy: None,
         orchestration: Some(proto::OrchestrationConfig {
             task_history_retention_limit: 5,

@@ -31,15 +31,9 @@ pub(super) fn references(view: &View) -> Vec<Reference> {
         })
     });
     let of_volumes = view.volumes().filter_map(|volume| {
-        let labels = &volume.spec.as_ref()?.annotations.as_ref()?.labels;
+        let labels = &volume.annotations()?.labels;
         let secret = named(labels).filter(|_| !volume.pending_delete)?;
-        let stack = secret
-            .spec
-            .as_ref()?
-            .annotations
-            .as_ref()?
-            .labels
-            .get(STACK);
+        let stack = secret.annotations()?.labels.get(STACK);
         let user = Subject::new("volumes", &volume.id, volume.name());
         (stack.is_none() || stack != labels.get(STACK)).then(|| Reference::new(&secret.id, user))
     });
@@ -66,9 +60,7 @@ pub(super) fn problems(view: &View) -> Vec<Problem> {
 
 /// The names of secrets, by volume. A mount's label overrides the volume's.
 fn wanted_secrets(view: &View) -> BTreeMap<&str, &str> {
-    let volumes = view
-        .volumes()
-        .filter_map(|it| it.spec.as_ref()?.annotations.as_ref());
+    let volumes = view.volumes().filter_map(|it| it.annotations());
     let mounted = view.services().flat_map(|it| volume_mounts(it));
     let mounted = mounted.filter_map(|it| Some((&it.source, &it.volume_options.as_ref()?.labels)));
     let all = volumes.map(|it| (&it.name, &it.labels)).chain(mounted);
@@ -108,7 +100,7 @@ pub(super) fn is_granted(view: &View, node: &str, secret: &str) -> bool {
         .chain(services.flat_map(|it| volume_mounts(it)))
         .filter_map(|mount| mount.volume_options.as_ref());
     let is_replica = view.volumes().any(|volume| {
-        let annotations = volume.spec.as_ref().and_then(|it| it.annotations.as_ref());
+        let annotations = volume.annotations();
         annotations.is_some_and(|it| names_it(&it.labels))
             && ReplicaSet::of(volume).is_ok_and(|it| it.is_some_and(|it| it.has(node)))
     });

@@ -30,7 +30,7 @@ pub(super) fn driver(volume: &Volume) -> Driver {
 }
 
 pub(super) fn label<'a>(volume: &'a Volume, name: &str) -> Option<&'a str> {
-    let annotations = volume.spec.as_ref()?.annotations.as_ref()?;
+    let annotations = volume.annotations()?;
     let value = annotations.labels.get(name).map(String::as_str);
     value.filter(|value| !value.is_empty())
 }

@@ -51,10 +51,7 @@ fn volume() -> Volume {
     Volume {
         id: "v".to_owned(),
         spec: Some(VolumeSpec {
-            annotations: Some(Annotations {
-                name: "data".to_owned(),
-                ..Default::default()
-            }),
+            annotations: Some(Annotations::named("data")),
             ..Default::default()
         }),
         ..Default::default()

@@ -3,14 +3,11 @@
 use std::collections::BTreeSet;
 
 use skep_objects::reference::{Reference, is_digest, is_hex_id};
-use skep_objects::swarmkit::{TaskSpec, task_spec::Runtime};
+use skep_objects::swarmkit::TaskSpec;
 
 /// The image of a task, as its spec names it. Not all tasks have one.
 pub(super) fn image_of(spec: &TaskSpec) -> Option<&str> {
-    match spec.runtime.as_ref()? {
-        Runtime::Container(container) => Some(&container.image),
-        Runtime::Attachment(_) | Runtime::Generic(_) => None,
-    }
+    Some(&spec.container_spec()?.image)
 }
 
 /// What an image is called on a node: by digests, whatever name is before them, and by tags.

@@ -232,10 +232,7 @@ pub(super) fn settings(view: &View) -> Settings {
     let settings = labels.map(|labels| Settings::read(labels).0);
     let mut settings = settings.unwrap_or_default();
     let is_file = |config: &&Arc<Config>| {
-        let annotations = config
-            .spec
-            .as_ref()
-            .and_then(|spec| spec.annotations.as_ref());
+        let annotations = config.annotations();
         annotations.is_some_and(|it| {
             // A superseded version stays while a service can roll back to it.
             let name = it.labels.get(VERSION_OF_LABEL).unwrap_or(&it.name);

@@ -11,11 +11,7 @@ use time::OffsetDateTime;
 use super::leaf::Leaf;
 
 pub(super) fn is_certificate(secret: &Secret) -> bool {
-    let annotations = secret
-        .spec
-        .as_ref()
-        .and_then(|spec| spec.annotations.as_ref());
-    annotations.is_some_and(|it| it.labels.contains_key(CERTIFICATE_LABEL))
+    secret.labels().contains_key(CERTIFICATE_LABEL)
 }
 
 /// Those that can be served, with the names of their secrets. The one that is valid for longest is the last.

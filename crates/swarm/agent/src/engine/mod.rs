@@ -225,10 +225,7 @@ impl Executor for EngineExecutor {
     }
 
     async fn provide_image(&self, image: &str, auth: &str) -> Result<(), TaskError> {
-        let mut spec = skep_objects::swarmkit::ContainerSpec {
-            image: image.to_owned(),
-            ..Default::default()
-        };
+        let mut spec = skep_objects::swarmkit::ContainerSpec::with_image(image);
         spec.pull_options.get_or_insert_default().registry_auth = auth.to_owned();
         let provided = self.host.puller.ensure(&spec).await;
         provided.map_err(|error| TaskError::Fatal(error.to_string()))

@@ -87,10 +87,7 @@ fn task(id: &str, desired: TaskState) -> Task {
         service_id: "service1".into(),
         node_id: "node1".into(),
         desired_state: desired.into(),
-        status: Some(TaskStatus {
-            state: TaskState::Assigned.into(),
-            ..Default::default()
-        }),
+        status: Some(TaskStatus::with_state(TaskState::Assigned)),
         ..Default::default()
     }
 }
@@ -170,10 +167,7 @@ async fn a_task_that_ran_here_under_another_program_begins_again() {
     let agent = agent(dir.path(), &machine, Some(&dispatcher)).await;
     dispatcher.connected().await;
     let mut ran = task("t1", TaskState::Running);
-    ran.status = Some(TaskStatus {
-        state: TaskState::Running.into(),
-        ..Default::default()
-    });
+    ran.status = Some(TaskStatus::with_state(TaskState::Running));
     dispatcher.assign(vec![item(ran)]);
     dispatcher.reached("t1", TaskState::Running).await;
     assert_eq!(machine.phase("t1"), Some(Phase::Running));

@@ -243,8 +243,6 @@ impl AllocateError {
 
 fn name(service: &Service) -> &str {
     service
-        .spec
-        .as_ref()
-        .and_then(|spec| spec.annotations.as_ref())
+        .annotations()
         .map_or("", |annotations| &annotations.name)
 }

@@ -1,6 +1,6 @@
 //! The cluster object: settings of the whole swarm, join tokens and the unlock key.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use prost_types::Timestamp;
 use skep_objects::{
@@ -44,14 +44,8 @@ pub fn get(view: &View, request: &GetClusterRequest) -> Answer<GetClusterRespons
 /// Returns the cluster if it passes the filters, without its keys.
 pub fn list(view: &View, request: ListClustersRequest) -> Answer<ListClustersResponse> {
     let filters = request.filters.unwrap_or_default();
-    let empty = BTreeMap::new();
     let passing = view.clusters().filter(|cluster| {
-        let annotations = cluster
-            .spec
-            .as_ref()
-            .and_then(|spec| spec.annotations.as_ref());
-        let labels = annotations.map_or(&empty, |annotations| &annotations.labels);
-        name_filter!(filters).passes(&cluster.id, cluster.name(), labels)
+        name_filter!(filters).passes(&cluster.id, cluster.name(), cluster.labels())
     });
     Ok(ListClustersResponse {
         clusters: passing.map(|cluster| redacted(cluster)).collect(),

@@ -1,6 +1,6 @@
 //! Configs.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 use skep_objects::{
     api::error::IMMUTABLE,
@@ -31,9 +31,7 @@ pub fn create(tx: &mut Tx, request: CreateConfigRequest) -> Answer<CreateConfigR
             "config data must be larger than 0 and less than {MAX_CONFIG_BYTES} bytes"
         )));
     }
-    let existing = tx
-        .configs()
-        .filter_map(|it| it.spec.as_ref()?.annotations.as_ref());
+    let existing = tx.configs().filter_map(|it| it.annotations());
     crate::versions::supersede(spec.annotations.as_mut(), existing);
     match tx.create_config(Config {
         id: new_id(),
@@ -61,15 +59,9 @@ pub fn get(view: &View, request: &GetConfigRequest) -> Answer<GetConfigResponse>
 /// Returns the configs that pass the filters.
 pub fn list(view: &View, request: ListConfigsRequest) -> Answer<ListConfigsResponse> {
     let filters = request.filters.unwrap_or_default();
-    let empty = BTreeMap::new();
-    let passing = view.configs().filter(|config| {
-        let annotations = config
-            .spec
-            .as_ref()
-            .and_then(|spec| spec.annotations.as_ref());
-        let labels = annotations.map_or(&empty, |annotations| &annotations.labels);
-        name_filter!(filters).passes(&config.id, config.name(), labels)
-    });
+    let passing = view
+        .configs()
+        .filter(|config| name_filter!(filters).passes(&config.id, config.name(), config.labels()));
     Ok(ListConfigsResponse {
         configs: passing.map(|config| Config::clone(config)).collect(),
     })

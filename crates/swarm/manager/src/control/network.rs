@@ -1,16 +1,13 @@
 //! Networks.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{collections::BTreeSet, sync::Arc};
 
 use skep_objects::{
     ids::new_id,
     swarmkit::{
-        Annotations, CreateNetworkRequest, CreateNetworkResponse, Driver, GetNetworkRequest,
-        GetNetworkResponse, ListNetworksRequest, ListNetworksResponse, Network, NetworkSpec,
-        RemoveNetworkRequest, RemoveNetworkResponse, TaskState,
+        CreateNetworkRequest, CreateNetworkResponse, Driver, GetNetworkRequest, GetNetworkResponse,
+        ListNetworksRequest, ListNetworksResponse, Network, NetworkSpec, RemoveNetworkRequest,
+        RemoveNetworkResponse, TaskState,
     },
 };
 use skep_store::{StoreObject, Tx, TxError, View};
@@ -93,9 +90,8 @@ pub fn get(view: &View, request: &GetNetworkRequest) -> Answer<GetNetworkRespons
 /// Returns the networks that pass the filters.
 pub fn list(view: &View, request: ListNetworksRequest) -> Answer<ListNetworksResponse> {
     let filters = request.filters.unwrap_or_default();
-    let empty = BTreeMap::new();
     let passing = view.networks().filter(|network| {
-        let labels = annotations(network).map_or(&empty, |annotations| &annotations.labels);
+        let labels = network.labels();
         name_filter!(filters).passes(&network.id, network.name(), labels)
     });
     Ok(ListNetworksResponse {
@@ -135,12 +131,9 @@ pub fn ingress_network(view: &View) -> Option<&Arc<Network>> {
 }
 
 fn is_predefined(network: &Network) -> bool {
-    annotations(network)
+    network
+        .annotations()
         .is_some_and(|annotations| annotations.labels.contains_key(PREDEFINED_LABEL))
-}
-
-fn annotations(network: &Network) -> Option<&Annotations> {
-    network.spec.as_ref()?.annotations.as_ref()
 }
 
 fn find<'a>(view: &'a View, id: &str, name: &str) -> Answer<&'a Arc<Network>> {

@@ -194,11 +194,7 @@ fn passes(node: &Node, filters: &list_nodes_request::Filters) -> bool {
         .as_ref()
         .and_then(|description| description.engine.as_ref());
     let labels = engine.map_or(&empty, |engine| &engine.labels);
-    let annotations = node
-        .spec
-        .as_ref()
-        .and_then(|spec| spec.annotations.as_ref());
-    let node_labels = annotations.map_or(&empty, |annotations| &annotations.labels);
+    let node_labels = node.labels();
     let membership = node.spec.as_ref().map_or(0, |spec| spec.membership);
     name_filter!(filters).passes(&node.id, node.name(), labels)
         && has_labels(node_labels, &filters.node_labels)

@@ -1,6 +1,6 @@
 //! Secrets. The API accepts their content and never returns it.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 use skep_objects::{
     api::error::IMMUTABLE,
@@ -28,9 +28,7 @@ type Answer<T> = Result<T, ControlError>;
 pub fn create(tx: &mut Tx, request: CreateSecretRequest) -> Answer<CreateSecretResponse> {
     let mut spec = request.spec.ok_or_else(ControlError::missing_argument)?;
     validate(&spec)?;
-    let existing = tx
-        .secrets()
-        .filter_map(|it| it.spec.as_ref()?.annotations.as_ref());
+    let existing = tx.secrets().filter_map(|it| it.annotations());
     crate::versions::supersede(spec.annotations.as_mut(), existing);
     let secret = Secret {
         id: new_id(),
@@ -59,14 +57,8 @@ pub fn get(view: &View, request: &GetSecretRequest) -> Answer<GetSecretResponse>
 /// Returns the secrets that pass the filters, without the swarm's internal ones.
 pub fn list(view: &View, request: ListSecretsRequest) -> Answer<ListSecretsResponse> {
     let filters = request.filters.unwrap_or_default();
-    let empty = BTreeMap::new();
     let passing = view.secrets().filter(|secret| {
-        let annotations = secret
-            .spec
-            .as_ref()
-            .and_then(|spec| spec.annotations.as_ref());
-        let labels = annotations.map_or(&empty, |annotations| &annotations.labels);
-        !secret.internal && name_filter!(filters).passes(&secret.id, secret.name(), labels)
+        !secret.internal && name_filter!(filters).passes(&secret.id, secret.name(), secret.labels())
     });
     Ok(ListSecretsResponse {
         secrets: passing.map(|secret| without_data(secret)).collect(),

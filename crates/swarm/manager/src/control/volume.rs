@@ -1,9 +1,6 @@
 //! Cluster volumes. The API only records the desired state: the leader has drivers create, grow and delete them.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{collections::BTreeSet, sync::Arc};
 
 use skep_lease::replica_set::{asks_for_replication, is_replicated};
 use skep_objects::{
@@ -117,11 +114,9 @@ pub fn get(view: &View, request: &GetVolumeRequest) -> Answer<GetVolumeResponse>
 /// Returns the volumes that pass the filters.
 pub fn list(view: &View, request: ListVolumesRequest) -> Answer<ListVolumesResponse> {
     let filters = request.filters.unwrap_or_default();
-    let empty = BTreeMap::new();
     let passing = view.volumes().filter(|volume| {
         let spec = volume.spec.as_ref();
-        let annotations = spec.and_then(|spec| spec.annotations.as_ref());
-        let labels = annotations.map_or(&empty, |annotations| &annotations.labels);
+        let labels = volume.labels();
         let driver = spec
             .and_then(|spec| spec.driver.as_ref())
             .map_or("", |driver| &driver.name);

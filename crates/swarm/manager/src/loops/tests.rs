@@ -22,21 +22,12 @@ fn node() -> Node {
 }
 
 fn service(replicas: u64) -> Service {
-    let container = ContainerSpec {
-        image: "nginx".into(),
-        ..Default::default()
-    };
+    let container = ContainerSpec::with_image("nginx");
     Service {
         id: "web".into(),
         spec: Some(ServiceSpec {
             mode: Some(Mode::Replicated(ReplicatedService { replicas })),
-            task: Some(
-                TaskSpec {
-                    runtime: Some(Runtime::Container(container)),
-                    ..Default::default()
-                }
-                .into(),
-            ),
+            task: Some(TaskSpec::with_container(container).into()),
             ..Default::default()
         }),
         ..Default::default()

@@ -6,10 +6,7 @@ use super::*;
 async fn store() -> Store {
     let store = Store::in_memory();
     for (id, attachable) in [("open", true), ("closed", false)] {
-        let annotations = Annotations {
-            name: format!("{id}-name"),
-            ..Default::default()
-        };
+        let annotations = Annotations::named(format!("{id}-name"));
         let spec = NetworkSpec {
             annotations: Some(annotations),
             attachable,

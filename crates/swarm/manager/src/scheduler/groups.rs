@@ -35,7 +35,7 @@ impl Scheduler {
         };
         let default = TaskSpec::default();
         let spec = task.spec.as_deref().unwrap_or(&default);
-        let labels = service.and_then(|service| service.spec.as_ref()?.annotations.as_ref());
+        let labels = service.and_then(|service| service.annotations());
         let strategy = Strategy::choose(
             &labels
                 .map(|annotations| annotations.labels.clone())

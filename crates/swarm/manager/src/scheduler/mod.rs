@@ -280,7 +280,7 @@ fn group_key(task: &Task) -> GroupKey {
 
 fn swarm_labels(view: &View) -> BTreeMap<String, String> {
     view.the_cluster()
-        .and_then(|cluster| cluster.spec.as_ref()?.annotations.as_ref())
+        .and_then(|cluster| cluster.annotations())
         .map(|annotations| annotations.labels.clone())
         .unwrap_or_default()
 }

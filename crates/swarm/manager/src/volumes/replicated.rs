@@ -144,10 +144,7 @@ pub mod tests {
         let mut volume = Volume {
             id: "v1".into(),
             spec: Some(VolumeSpec {
-                annotations: Some(Annotations {
-                    name: "data".into(),
-                    ..Annotations::default()
-                }),
+                annotations: Some(Annotations::named("data")),
                 driver: Some(Driver {
                     name: DRIVER.into(),
                     options: [("copies".into(), "2".into())].into(),

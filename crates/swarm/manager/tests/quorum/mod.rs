@@ -125,10 +125,7 @@ async fn leads(node: &RaftNode) {
 }
 
 async fn create(store: &Store, id: &str, bytes: usize) -> Result<(), UpdateError<TxError>> {
-    let annotations = skep_objects::swarmkit::Annotations {
-        name: id.into(),
-        ..Default::default()
-    };
+    let annotations = skep_objects::swarmkit::Annotations::named(id);
     let spec = ConfigSpec {
         annotations: Some(annotations),
         data: vec![1; bytes],

@@ -51,10 +51,7 @@ mod tests {
     fn a_network_with_the_subnet_of_a_node_s_own_network_is_reported() {
         let network = |name: &str, subnet: &str| Network {
             spec: Some(NetworkSpec {
-                annotations: Some(Annotations {
-                    name: name.to_owned(),
-                    ..Annotations::default()
-                }),
+                annotations: Some(Annotations::named(name)),
                 ..NetworkSpec::default()
             }),
             ipam: Some(IpamOptions {

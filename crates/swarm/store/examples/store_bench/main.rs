@@ -19,7 +19,7 @@ use std::time::Instant;
 
 use self::fakes::{CountingDisk, Network};
 use self::measure::{creates, floor, is_quick, report};
-use skep_objects::swarmkit::{ContainerSpec, Task, TaskSpec, TaskStatus, task_spec};
+use skep_objects::swarmkit::{ContainerSpec, Task, TaskSpec, TaskStatus};
 use skep_store::disk::DirDisk;
 use skep_store::raft::{Member, Membership, RaftConfig, RaftNode, Start};
 use skep_store::seal::{Dek, DekSet};
@@ -81,10 +81,7 @@ fn task_spec() -> TaskSpec {
         env: vec!["MODE=production".into(), "LOG=info".into()],
         ..ContainerSpec::default()
     };
-    TaskSpec {
-        runtime: Some(task_spec::Runtime::Container(container)),
-        ..TaskSpec::default()
-    }
+    TaskSpec::with_container(container)
 }
 
 fn task(n: usize) -> Task {

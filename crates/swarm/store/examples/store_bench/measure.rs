@@ -24,10 +24,7 @@ pub(super) fn is_quick() -> bool {
 }
 
 fn service(id: String) -> Service {
-    let annotations = Some(Annotations {
-        name: id.clone(),
-        ..Annotations::default()
-    });
+    let annotations = Some(Annotations::named(id.clone()));
     let spec = ServiceSpec {
         annotations,
         task: Some(task_spec().into()),

@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use prost_types::Timestamp;
 use skep_objects::swarmkit::{
     Annotations, ClusterSnapshot, ContainerSpec, Network, NetworkAttachment, NetworkSpec, Node,
-    Service, ServiceSpec, Task, TaskSpec, TaskState, TaskStatus, Version, task_spec::Runtime,
+    Service, ServiceSpec, Task, TaskSpec, TaskState, TaskStatus, Version,
 };
 
 use super::*;
@@ -13,21 +13,12 @@ use crate::View;
 use crate::tx::Tx;
 
 fn named(name: &str) -> Option<Annotations> {
-    Some(Annotations {
-        name: name.into(),
-        ..Default::default()
-    })
+    Some(Annotations::named(name))
 }
 
 fn spec(image: &str) -> TaskSpec {
-    let container = ContainerSpec {
-        image: image.into(),
-        ..Default::default()
-    };
-    TaskSpec {
-        runtime: Some(Runtime::Container(container)),
-        ..Default::default()
-    }
+    let container = ContainerSpec::with_image(image);
+    TaskSpec::with_container(container)
 }
 
 fn network() -> Network {

@@ -164,19 +164,12 @@ fn content(resource: &Resource) -> Content {
     }
 }
 
-fn annotations(name: &str) -> Annotations {
-    Annotations {
-        name: name.to_owned(),
-        ..Annotations::default()
-    }
-}
-
 /// The extension that registers a kind. For clients of the control API, as are [`decode`] and [`encode`].
 #[must_use]
 pub fn extension<T: Record>() -> Extension {
     Extension {
         id: T::KIND.to_owned(),
-        annotations: Some(annotations(T::KIND)),
+        annotations: Some(Annotations::named(T::KIND)),
         ..Extension::default()
     }
 }
@@ -206,7 +199,7 @@ pub fn encode<T: Record>(
     Ok(Resource {
         annotations: Some(Annotations {
             labels: content.labels,
-            ..annotations(name)
+            ..Annotations::named(name)
         }),
         kind: T::KIND.to_owned(),
         payload: content.payload.map(|value| prost_types::Any {

@@ -49,7 +49,7 @@ async fn a_record_is_stored_as_before_there_were_versions_and_only_when_it_chang
     put(&store, Old { count: 1 }).await.unwrap();
     let view = store.view();
     let resource = view.resource("a").unwrap();
-    assert_eq!(resource.annotations, Some(annotations("a")));
+    assert_eq!(resource.annotations, Some(Annotations::named("a")));
     assert_eq!(resource.payload.as_ref().unwrap().value, br#"{"count":1}"#);
     put(&store, Old { count: 1 }).await.unwrap();
     assert_eq!(store.view().version(), view.version());

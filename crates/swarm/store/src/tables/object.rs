@@ -173,15 +173,15 @@ macro_rules! objects {
 
 objects! {
     Node, nodes, false, |node| node.description.as_ref().map(|about| about.hostname.as_str());
-    Service, services, true, |service| named(service.spec.as_ref()?.annotations.as_ref());
-    Network, networks, true, |network| named(network.spec.as_ref()?.annotations.as_ref());
+    Service, services, true, |service| named(service.annotations());
+    Network, networks, true, |network| named(network.annotations());
     Task, tasks, false, |task| named(task.annotations.as_deref());
-    Cluster, clusters, true, |cluster| named(cluster.spec.as_ref()?.annotations.as_ref());
-    Secret, secrets, true, |secret| named(secret.spec.as_ref()?.annotations.as_ref());
+    Cluster, clusters, true, |cluster| named(cluster.annotations());
+    Secret, secrets, true, |secret| named(secret.annotations());
     Resource, resources, true, |resource| named(resource.annotations.as_ref());
     Extension, extensions, true, |extension| named(extension.annotations.as_ref());
-    Config, configs, true, |config| named(config.spec.as_ref()?.annotations.as_ref());
-    Volume, volumes, true, |volume| named(volume.spec.as_ref()?.annotations.as_ref());
+    Config, configs, true, |config| named(config.annotations());
+    Volume, volumes, true, |volume| named(volume.annotations());
 }
 
 fn named(annotations: Option<&Annotations>) -> Option<&str> {

@@ -72,13 +72,7 @@ async fn references_are_found_from_the_other_side() {
 #[tokio::test]
 async fn tasks_share_the_spec_of_their_service() {
     let store = Store::in_memory();
-    let spec = |image: &str| TaskSpec {
-        runtime: Some(task_spec::Runtime::Container(ContainerSpec {
-            image: image.into(),
-            ..ContainerSpec::default()
-        })),
-        ..TaskSpec::default()
-    };
+    let spec = |image: &str| TaskSpec::with_container(ContainerSpec::with_image(image));
     let of = |id: &str, slot: u64, image: &str| Task {
         spec: Some(spec(image).into()),
         service_annotations: Some(named("web").unwrap().into()),

@@ -16,10 +16,7 @@ use skep_store::{
 };
 
 fn named(name: &str) -> Option<Annotations> {
-    Some(Annotations {
-        name: name.into(),
-        ..Annotations::default()
-    })
+    Some(Annotations::named(name))
 }
 
 fn service(id: &str, name: &str) -> Service {

@@ -16,10 +16,7 @@ use skep_store::{Store, Tx, TxError};
 const NODES: usize = 1_000;
 
 fn named(name: &str) -> Option<Annotations> {
-    Some(Annotations {
-        name: name.to_owned(),
-        ..Default::default()
-    })
+    Some(Annotations::named(name))
 }
 
 pub fn node(number: usize) -> Node {

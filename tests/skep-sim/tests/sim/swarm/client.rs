@@ -4,7 +4,6 @@ use skep_manager::parts::ControlServer;
 use skep_objects::jobs::Run;
 use skep_objects::swarmkit::node_spec::Availability;
 use skep_objects::swarmkit::service_spec::Mode;
-use skep_objects::swarmkit::task_spec::Runtime;
 use skep_objects::swarmkit::{
     Annotations, ContainerSpec, CreateServiceRequest, GetServiceRequest, ReplicatedJob,
     ReplicatedService, Service, ServiceSpec, TaskSpec, UpdateNodeRequest, UpdateServiceRequest,
@@ -89,13 +88,7 @@ impl Swarm<'_> {
 
 /// A service with one replica.
 pub fn service(image: &str, labels: &[(&str, &str)]) -> ServiceSpec {
-    let task = TaskSpec {
-        runtime: Some(Runtime::Container(ContainerSpec {
-            image: image.to_owned(),
-            ..ContainerSpec::default()
-        })),
-        ..TaskSpec::default()
-    };
+    let task = TaskSpec::with_container(ContainerSpec::with_image(image));
     ServiceSpec {
         annotations: Some(Annotations {
             name: NAME.to_owned(),

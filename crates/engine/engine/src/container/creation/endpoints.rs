@@ -64,11 +64,7 @@ pub(super) fn wanted_endpoints(
 }
 
 pub(super) fn network_name(attachment: &OverlayAttachment) -> String {
-    let annotations = attachment
-        .network
-        .spec
-        .as_ref()
-        .and_then(|spec| spec.annotations.as_ref());
+    let annotations = attachment.network.annotations();
     annotations.map_or_else(
         || attachment.network.id.clone(),
         |annotations| annotations.name.clone(),

@@ -113,8 +113,7 @@ fn mounted(service: &Service, volume: &str) -> Option<Labels> {
 }
 
 fn labels_of(volume: &Volume) -> Labels {
-    let annotations = volume.spec.as_ref().and_then(|it| it.annotations.as_ref());
-    annotations.map(|it| it.labels.clone()).unwrap_or_default()
+    volume.labels().clone()
 }
 
 /// Adds the last backup of a replicated volume to its status.

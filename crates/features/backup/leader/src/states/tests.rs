@@ -1,5 +1,5 @@
 use skep_objects::swarmkit::{
-    Annotations, ContainerSpec, Mount, ServiceSpec, Task, TaskSpec, mount, task_spec::Runtime,
+    Annotations, ContainerSpec, Mount, ServiceSpec, Task, TaskSpec, mount,
 };
 use skep_store::Store;
 
@@ -21,15 +21,9 @@ async fn store_with(tasks: &[(&str, u64)]) -> Store {
         mounts: vec![mount],
         ..ContainerSpec::default()
     };
-    let task = TaskSpec {
-        runtime: Some(Runtime::Container(container)),
-        ..TaskSpec::default()
-    };
+    let task = TaskSpec::with_container(container);
     let spec = ServiceSpec {
-        annotations: Some(Annotations {
-            name: "db".to_owned(),
-            ..Annotations::default()
-        }),
+        annotations: Some(Annotations::named("db")),
         task: Some(task.into()),
         ..ServiceSpec::default()
     };

@@ -287,7 +287,7 @@ fn is_registry_of(node: &Node, domain: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use skep_objects::swarmkit::{ContainerSpec, Task, TaskSpec, task_spec::Runtime};
+    use skep_objects::swarmkit::{ContainerSpec, Task, TaskSpec};
 
     use super::*;
 
@@ -300,14 +300,8 @@ mod tests {
         };
         let mut times = Vec::new();
         for (id, image) in [("a", "old"), ("b", "app"), ("c", "app")] {
-            let container = ContainerSpec {
-                image: image.to_owned(),
-                ..ContainerSpec::default()
-            };
-            let spec = TaskSpec {
-                runtime: Some(Runtime::Container(container)),
-                ..TaskSpec::default()
-            };
+            let container = ContainerSpec::with_image(image);
+            let spec = TaskSpec::with_container(container);
             let task = Task {
                 id: id.into(),
                 service_id: "s".into(),

@@ -115,7 +115,7 @@ pub fn report(api: &Daemon) -> Result<Report> {
 }
 
 fn needs_client(service: &Service) -> bool {
-    let annotations = service.spec.as_ref().and_then(|it| it.annotations.as_ref());
+    let annotations = service.annotations();
     annotations.is_some_and(|it| {
         it.labels.contains_key(ONE_OFF_LABEL) && it.labels.contains_key(ONE_OFF_ATTACHED_LABEL)
     })

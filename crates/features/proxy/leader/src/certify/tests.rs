@@ -77,12 +77,7 @@ impl Leader {
 
     /// Stores any bytes, as another version may have.
     async fn put(&self, kind: &str, name: &str, value: Vec<u8>) {
-        let named = |name: &str| {
-            Some(Annotations {
-                name: name.to_owned(),
-                ..Annotations::default()
-            })
-        };
+        let named = |name: &str| Some(Annotations::named(name));
         let extension = Extension {
             id: kind.to_owned(),
             annotations: named(kind),

@@ -24,7 +24,7 @@ pub(super) const CONCURRENT_NODES: usize = 32;
 const NO_SOURCE: &str = "none";
 
 pub(super) fn name_of(volume: &proto::Volume) -> &str {
-    let annotations = volume.spec.as_ref().and_then(|it| it.annotations.as_ref());
+    let annotations = volume.annotations();
     annotations.map_or("", |it| &it.name)
 }
 

@@ -9,7 +9,6 @@ use skep_engine::{CreateContainer, InMemoryFile, ManagedContainer};
 use skep_objects::api::container as api;
 use skep_objects::extras::AllowedExtras;
 use skep_objects::swarmkit::generic_resource::Resource;
-use skep_objects::swarmkit::task_spec::Runtime;
 use skep_objects::swarmkit::{
     ContainerSpec, GenericResource, HealthConfig, Network, NodeDescription, Task,
 };
@@ -24,10 +23,7 @@ use skep_template::task::{TaskContext, service_name, task_name};
 
 /// The container spec of a task. None for a network attachment.
 pub(super) fn container_spec(task: &Task) -> Option<&ContainerSpec> {
-    match task.spec.as_ref()?.runtime.as_ref()? {
-        Runtime::Container(spec) => Some(spec),
-        Runtime::Attachment(_) | Runtime::Generic(_) => None,
-    }
+    task.spec.as_ref()?.container_spec()
 }
 
 /// Whether the task is that of `service run`, whose client attaches before the first output.
@@ -62,7 +58,7 @@ pub(super) fn is_node_local(network: &Network) -> bool {
 
 /// Whether this node must create its part of the network. Predefined networks exist already.
 pub(super) fn is_made_here(network: &Network) -> bool {
-    let annotations = network.spec.as_ref().and_then(|s| s.annotations.as_ref());
+    let annotations = network.annotations();
     let is_predefined =
         annotations.is_some_and(|a| a.labels.contains_key("com.docker.swarm.predefined"));
     is_node_local(network) && !is_predefined

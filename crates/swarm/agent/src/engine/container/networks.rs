@@ -10,7 +10,7 @@ use skep_objects::swarmkit::{Network, Task};
 use super::{is_node_local, some, some_map};
 
 fn network_name(network: &Network) -> &str {
-    let annotations = network.spec.as_ref().and_then(|s| s.annotations.as_ref());
+    let annotations = network.annotations();
     annotations.map_or(&network.id, |a| &a.name)
 }
 

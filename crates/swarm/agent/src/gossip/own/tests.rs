@@ -37,10 +37,7 @@ fn task() -> Task {
         }],
         ..Default::default()
     };
-    let service = Annotations {
-        name: "web".into(),
-        ..Default::default()
-    };
+    let service = Annotations::named("web");
     Task {
         id: "t".into(),
         slot: 1,

@@ -87,13 +87,7 @@ mod tests {
     #[test]
     fn an_empty_spec_gets_dockers_defaults() {
         let mut spec = ServiceSpec {
-            task: Some(
-                TaskSpec {
-                    runtime: Some(Runtime::Container(ContainerSpec::default())),
-                    ..TaskSpec::default()
-                }
-                .into(),
-            ),
+            task: Some(TaskSpec::with_container(ContainerSpec::default()).into()),
             ..ServiceSpec::default()
         };
         insert_defaults(&mut spec);

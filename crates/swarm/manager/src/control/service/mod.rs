@@ -6,13 +6,13 @@ mod status;
 mod update;
 pub mod with_features;
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 use prost_types::Timestamp;
 use skep_objects::{
     ids::new_id,
     swarmkit::{
-        Annotations, CreateServiceRequest, CreateServiceResponse, JobStatus, ListServicesRequest,
+        CreateServiceRequest, CreateServiceResponse, JobStatus, ListServicesRequest,
         ListServicesResponse, RemoveServiceRequest, RemoveServiceResponse, Service, ServiceSpec,
         Version, list_services_request::Filters, service_spec::Mode, task_spec::Runtime,
     },
@@ -106,10 +106,6 @@ fn first_execution(now: Timestamp) -> JobStatus {
     }
 }
 
-fn annotations(service: &Service) -> Option<&Annotations> {
-    service.spec.as_ref()?.annotations.as_ref()
-}
-
 fn runtime_name(service: &Service) -> &str {
     let task = service.spec.as_ref().and_then(|spec| spec.task.as_ref());
     match task.and_then(|task| task.runtime.as_ref()) {
@@ -121,8 +117,7 @@ fn runtime_name(service: &Service) -> &str {
 }
 
 fn passes(service: &Service, filters: &Filters) -> bool {
-    let empty = BTreeMap::new();
-    let labels = annotations(service).map_or(&empty, |annotations| &annotations.labels);
+    let labels = service.labels();
     name_filter!(filters).passes(&service.id, service.name(), labels)
         && any(&filters.runtimes, |wanted| {
             wanted.eq_ignore_ascii_case(runtime_name(service))

@@ -131,26 +131,14 @@ impl Fixture {
 }
 
 fn named(name: &str) -> Option<Annotations> {
-    Some(Annotations {
-        name: name.to_owned(),
-        ..Default::default()
-    })
+    Some(Annotations::named(name))
 }
 
 fn spec(name: &str) -> ServiceSpec {
-    let container = ContainerSpec {
-        image: "nginx".to_owned(),
-        ..Default::default()
-    };
+    let container = ContainerSpec::with_image("nginx");
     ServiceSpec {
         annotations: named(name),
-        task: Some(
-            TaskSpec {
-                runtime: Some(Runtime::Container(container)),
-                ..Default::default()
-            }
-            .into(),
-        ),
+        task: Some(TaskSpec::with_container(container).into()),
         mode: Some(Mode::Replicated(ReplicatedService { replicas: 2 })),
         ..Default::default()
     }

@@ -164,10 +164,7 @@ async fn statuses_count_what_runs_and_what_should() {
             id: id.to_owned(),
             service_id: service.as_str().into(),
             node_id: node.into(),
-            status: Some(TaskStatus {
-                state: state.into(),
-                ..Default::default()
-            }),
+            status: Some(TaskStatus::with_state(state)),
             desired_state: desired.into(),
             ..Default::default()
         };

@@ -36,10 +36,7 @@ fn validate_image(image: &str) -> Validation {
 /// Checks that placeholders expand. If they do not, every node refuses the task.
 fn validate_placeholders(container: &ContainerSpec) -> Validation {
     let named = |name: &str| {
-        let annotations = Annotations {
-            name: name.to_owned(),
-            ..Annotations::default()
-        };
+        let annotations = Annotations::named(name);
         Some(annotations.into())
     };
     let task = Task {

@@ -52,17 +52,8 @@ fn task(id: &str, state: TaskState, secrets: &[&str], configs: &[&str]) -> Arc<T
     };
     Arc::new(Task {
         id: id.to_owned(),
-        spec: Some(
-            TaskSpec {
-                runtime: Some(Runtime::Container(container)),
-                ..Default::default()
-            }
-            .into(),
-        ),
-        status: Some(TaskStatus {
-            state: state.into(),
-            ..Default::default()
-        }),
+        spec: Some(TaskSpec::with_container(container).into()),
+        status: Some(TaskStatus::with_state(state)),
         ..Default::default()
     })
 }

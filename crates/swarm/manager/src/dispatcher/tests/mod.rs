@@ -135,10 +135,7 @@ fn task(id: &str, node: &str, state: TaskState) -> Task {
     Task {
         id: id.to_owned(),
         node_id: node.into(),
-        status: Some(TaskStatus {
-            state: state.into(),
-            ..Default::default()
-        }),
+        status: Some(TaskStatus::with_state(state)),
         desired_state: TaskState::Running.into(),
         ..Default::default()
     }

@@ -16,10 +16,7 @@ async fn reports_are_written_and_states_never_go_back() {
         .put(|tx| tx.create_task(task("t1", "n1", TaskState::Assigned)))
         .await;
     let report = |state: TaskState| {
-        let status = TaskStatus {
-            state: state.into(),
-            ..Default::default()
-        };
+        let status = TaskStatus::with_state(state);
         vec![TaskStatusUpdate {
             task_id: "t1".to_owned(),
             status: Some(status),
@@ -51,10 +48,7 @@ async fn reports_are_written_and_states_never_go_back() {
 
     let before = fixture.store.view().version();
     for state in [TaskState::Starting, TaskState::Running] {
-        let status = TaskStatus {
-            state: state.into(),
-            ..Default::default()
-        };
+        let status = TaskStatus::with_state(state);
         fixture
             .put(|tx| statuses::apply(tx, "t1", status, "m1"))
             .await;

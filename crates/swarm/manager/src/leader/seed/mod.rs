@@ -216,10 +216,7 @@ fn ingress_subnet(cluster: &Cluster, host_subnets: &str) -> IpamConfig {
 /// of both keep their own addresses. The spec does not enable IPv6, so a dockerd ignores that
 /// subnet.
 fn ingress(cluster_id: &str, subnet: IpamConfig) -> Network {
-    let annotations = Annotations {
-        name: "ingress".to_owned(),
-        ..Annotations::default()
-    };
+    let annotations = Annotations::named("ingress");
     let spec = NetworkSpec {
         annotations: Some(annotations),
         ingress: true,

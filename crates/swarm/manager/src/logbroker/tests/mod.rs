@@ -16,10 +16,7 @@ fn task(id: &str, node: &str, state: TaskState) -> Task {
         id: id.to_owned(),
         service_id: "s1".into(),
         node_id: node.into(),
-        status: Some(TaskStatus {
-            state: state.into(),
-            ..Default::default()
-        }),
+        status: Some(TaskStatus::with_state(state)),
         desired_state: TaskState::Running.into(),
         ..Default::default()
     }

@@ -107,22 +107,10 @@ impl Fixture {
 }
 
 fn web() -> ServiceSpec {
-    let container = ContainerSpec {
-        image: "web".to_owned(),
-        ..Default::default()
-    };
+    let container = ContainerSpec::with_image("web");
     ServiceSpec {
-        annotations: Some(Annotations {
-            name: "web".to_owned(),
-            ..Default::default()
-        }),
-        task: Some(
-            TaskSpec {
-                runtime: Some(Runtime::Container(container)),
-                ..Default::default()
-            }
-            .into(),
-        ),
+        annotations: Some(Annotations::named("web")),
+        task: Some(TaskSpec::with_container(container).into()),
         mode: Some(Mode::Replicated(ReplicatedService { replicas: 1 })),
         ..Default::default()
     }
@@ -204,10 +192,7 @@ async fn a_worker_joins_is_given_a_task_and_reports_it_running() {
         let mut assignments = dispatcher.assignments(request).await.unwrap().into_inner();
         let task = assigned_task(&mut assignments).await;
         assert_eq!(task.node_id, identity.node_id());
-        let status = TaskStatus {
-            state: TaskState::Running.into(),
-            ..Default::default()
-        };
+        let status = TaskStatus::with_state(TaskState::Running);
         let update = TaskStatusUpdate {
             task_id: task.id.clone(),
             status: Some(status),

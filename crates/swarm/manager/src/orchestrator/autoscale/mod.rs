@@ -114,7 +114,7 @@ fn is_asked_for(spec: &ServiceSpec) -> bool {
 /// The service's autoscaling labels. None if the service is not replicated or the labels are
 /// invalid.
 fn limits_of(service: &Service) -> Option<Autoscale> {
-    let annotations = service.spec.as_ref()?.annotations.as_ref()?;
+    let annotations = service.annotations()?;
     replicas(service)?;
     Autoscale::read(&annotations.labels).ok().flatten()
 }

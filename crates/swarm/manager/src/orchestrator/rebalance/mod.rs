@@ -67,13 +67,8 @@ pub struct Rebalancer {
 /// Whether automatic rebalancing is on. The service's label takes precedence over the swarm's.
 #[must_use]
 pub fn is_automatic(service: &Service, view: &View) -> bool {
-    let of_service = service
-        .spec
-        .as_ref()
-        .and_then(|spec| spec.annotations.as_ref());
-    let of_swarm = view
-        .the_cluster()
-        .and_then(|cluster| cluster.spec.as_ref()?.annotations.as_ref());
+    let of_service = service.annotations();
+    let of_swarm = view.the_cluster().and_then(|cluster| cluster.annotations());
     let mut labels = of_service.into_iter().chain(of_swarm);
     labels
         .find_map(|annotations| annotations.labels.get(LABEL))
@@ -83,15 +78,8 @@ pub fn is_automatic(service: &Service, view: &View) -> bool {
 /// Whether the service spreads its tasks, so that they can be evened out.
 #[must_use]
 pub fn is_spread(service: &Service, view: &View) -> bool {
-    let empty = BTreeMap::new();
-    let labels = service
-        .spec
-        .as_ref()
-        .and_then(|spec| spec.annotations.as_ref())
-        .map_or(&empty, |annotations| &annotations.labels);
-    let of_swarm = view
-        .the_cluster()
-        .and_then(|cluster| cluster.spec.as_ref()?.annotations.as_ref());
+    let labels = service.labels();
+    let of_swarm = view.the_cluster().and_then(|cluster| cluster.annotations());
     Strategy::choose(labels, of_swarm.map(|annotations| &annotations.labels)) == Strategy::Spread
 }
 

@@ -124,10 +124,7 @@ fn service() -> Service {
     Service {
         id: "web".to_owned(),
         spec: Some(ServiceSpec {
-            annotations: Some(Annotations {
-                name: "web".to_owned(),
-                ..Default::default()
-            }),
+            annotations: Some(Annotations::named("web")),
             task: Some(task.into()),
             mode: Some(mode),
             ..Default::default()

@@ -92,12 +92,7 @@ impl Constraint {
             }),
             Key::Os => is(platform.map_or("", |platform| &platform.os)),
             Key::Arch => is(platform.map_or("", |platform| &platform.architecture)),
-            Key::NodeLabel(label) => is(node
-                .spec
-                .as_ref()
-                .and_then(|spec| spec.annotations.as_ref())
-                .and_then(|annotations| annotations.labels.get(label))
-                .map_or("", String::as_str)),
+            Key::NodeLabel(label) => is(node.labels().get(label).map_or("", String::as_str)),
             Key::EngineLabel(label) => is(description
                 .and_then(|description| description.engine.as_ref())
                 .and_then(|engine| engine.labels.get(label))
@@ -151,11 +146,7 @@ impl Key {
 #[must_use]
 pub fn spread_value<'a>(descriptor: &str, node: &'a Node) -> Option<&'a str> {
     let labels = match Key::parse(descriptor) {
-        Key::NodeLabel(label) => node
-            .spec
-            .as_ref()
-            .and_then(|spec| spec.annotations.as_ref())
-            .and_then(|annotations| annotations.labels.get(&label)),
+        Key::NodeLabel(label) => node.labels().get(&label),
         Key::EngineLabel(label) => node
             .description
             .as_ref()

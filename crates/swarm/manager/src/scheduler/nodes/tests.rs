@@ -36,10 +36,7 @@ fn task(id: &str, service: &str, state: TaskState, gpus: &[&str]) -> Task {
         service_id: service.into(),
         node_id: "n1".into(),
         desired_state: TaskState::Running.into(),
-        status: Some(TaskStatus {
-            state: state.into(),
-            ..Default::default()
-        }),
+        status: Some(TaskStatus::with_state(state)),
         assigned_generic_resources: gpus.iter().map(|name| gpu(name)).collect(),
         ..Default::default()
     }

@@ -40,10 +40,7 @@ pub struct Sim {
 }
 
 pub fn annotations(name: &str) -> Option<Annotations> {
-    Some(Annotations {
-        name: name.into(),
-        ..Default::default()
-    })
+    Some(Annotations::named(name))
 }
 
 pub fn node(id: &str) -> Node {
@@ -82,16 +79,7 @@ pub fn service(name: &str, image: &str, replicas: u64) -> Service {
         spec: Some(ServiceSpec {
             annotations: annotations(name),
             mode: Some(Mode::Replicated(ReplicatedService { replicas })),
-            task: Some(
-                TaskSpec {
-                    runtime: Some(Runtime::Container(ContainerSpec {
-                        image: image.into(),
-                        ..Default::default()
-                    })),
-                    ..Default::default()
-                }
-                .into(),
-            ),
+            task: Some(TaskSpec::with_container(ContainerSpec::with_image(image)).into()),
             ..Default::default()
         }),
         ..Default::default()

@@ -11,10 +11,7 @@ use skep_objects::swarmkit::{
 };
 
 fn named(name: &str) -> Option<Annotations> {
-    Some(Annotations {
-        name: name.into(),
-        ..Default::default()
-    })
+    Some(Annotations::named(name))
 }
 
 fn network(name: &str, driver: &str) -> NetworkAttachment {

@@ -15,25 +15,13 @@ use skep_objects::swarmkit::{
 use super::*;
 
 fn container() -> ContainerSpec {
-    ContainerSpec {
-        image: "nginx:1.27".to_owned(),
-        ..Default::default()
-    }
+    ContainerSpec::with_image("nginx:1.27")
 }
 
 fn service() -> ServiceSpec {
     ServiceSpec {
-        annotations: Some(Annotations {
-            name: "web".to_owned(),
-            ..Default::default()
-        }),
-        task: Some(
-            TaskSpec {
-                runtime: Some(Runtime::Container(container())),
-                ..Default::default()
-            }
-            .into(),
-        ),
+        annotations: Some(Annotations::named("web")),
+        task: Some(TaskSpec::with_container(container()).into()),
         mode: Some(Mode::Replicated(ReplicatedService { replicas: 1 })),
         ..Default::default()
     }
@@ -98,10 +86,7 @@ fn secret_and_config_names_have_their_own_alphabet() {
         ("a.", invalid),
         ("a b", invalid),
     ] {
-        let annotations = Annotations {
-            name: name.to_owned(),
-            ..Default::default()
-        };
+        let annotations = Annotations::named(name);
         let answer = validate_object_name(Some(&annotations))
             .err()
             .map(|error| error.to_string());

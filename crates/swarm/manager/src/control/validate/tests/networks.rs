@@ -54,10 +54,7 @@ fn a_network_s_pool_holds_its_range_and_gateway() {
             ..Default::default()
         };
         let spec = NetworkSpec {
-            annotations: Some(Annotations {
-                name: "net".to_owned(),
-                ..Default::default()
-            }),
+            annotations: Some(Annotations::named("net")),
             ipam: Some(IpamOptions {
                 driver: None,
                 configs: vec![config],
@@ -109,10 +106,7 @@ fn drivers_that_do_not_go_together_are_refused() {
             ..Default::default()
         };
         let spec = NetworkSpec {
-            annotations: Some(Annotations {
-                name: "net".to_owned(),
-                ..Default::default()
-            }),
+            annotations: Some(Annotations::named("net")),
             ingress,
             driver_config: driver(of_network),
             ipam: Some(ipam),

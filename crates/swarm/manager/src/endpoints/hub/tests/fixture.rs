@@ -117,10 +117,7 @@ impl Fixture {
             id: id.to_owned(),
             node_id: node.into(),
             networks: networks.iter().map(attachment).collect(),
-            status: Some(TaskStatus {
-                state: state.into(),
-                ..Default::default()
-            }),
+            status: Some(TaskStatus::with_state(state)),
             desired_state: TaskState::Running.into(),
             ..Default::default()
         };
@@ -170,10 +167,7 @@ impl Fixture {
 }
 
 pub(super) fn network(id: &str, ingress: bool) -> Network {
-    let annotations = Annotations {
-        name: id.to_owned(),
-        ..Default::default()
-    };
+    let annotations = Annotations::named(id);
     let spec = NetworkSpec {
         annotations: Some(annotations),
         ingress,
@@ -209,10 +203,7 @@ pub(super) fn service(id: &str, vips: &[(&str, &str)]) -> Service {
         network_id: (*network).to_owned(),
         addr: (*addr).to_owned(),
     };
-    let annotations = Annotations {
-        name: id.to_owned(),
-        ..Default::default()
-    };
+    let annotations = Annotations::named(id);
     Service {
         id: id.to_owned(),
         spec: Some(ServiceSpec {

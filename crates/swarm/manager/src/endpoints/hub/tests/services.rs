@@ -86,10 +86,7 @@ async fn a_task_is_known_by_the_name_of_its_container() {
     fixture.task("t1", "n1", &["a"], RUNNING).await;
     let of_web = |task: &mut Task| {
         task.slot = 1;
-        let annotations = Annotations {
-            name: "web".to_owned(),
-            ..Default::default()
-        };
+        let annotations = Annotations::named("web");
         task.service_annotations = Some(annotations.into());
     };
     fixture.put(|tx| tx.edit_task("t1", of_web)).await;

@@ -65,10 +65,7 @@ impl Worker {
     }
 
     async fn report(&self, task: &str) -> Result<(), tonic::Status> {
-        let status = TaskStatus {
-            state: TaskState::Failed.into(),
-            ..Default::default()
-        };
+        let status = TaskStatus::with_state(TaskState::Failed);
         let update = TaskStatusUpdate {
             task_id: task.to_owned(),
             status: Some(status),
@@ -86,10 +83,7 @@ impl Worker {
 async fn service_with_secret(fixture: &Fixture, name: &str, node: &str) {
     let control = fixture.manager.control();
     let spec = SecretSpec {
-        annotations: Some(Annotations {
-            name: name.to_owned(),
-            ..Default::default()
-        }),
+        annotations: Some(Annotations::named(name)),
         data: b"hush".to_vec(),
         ..Default::default()
     };
@@ -125,7 +119,7 @@ fn contents(message: &AssignmentsMessage) -> BTreeSet<(&'static str, String)> {
         match change.assignment.as_ref()?.item.as_ref()? {
             Item::Task(task) => Some(("task", task.node_id.to_string())),
             Item::Secret(secret) => {
-                let annotations = secret.spec.as_ref()?.annotations.as_ref()?;
+                let annotations = secret.annotations()?;
                 Some(("secret", annotations.name.clone()))
             }
             Item::Config(_) | Item::Volume(_) => Some(("other", String::new())),
