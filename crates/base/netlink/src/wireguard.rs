@@ -1,9 +1,9 @@
 //! WireGuard in the kernel, over generic netlink: the commands and attributes of
 //! [`linux/wireguard.h`](https://git.kernel.org/pub/scm/linux/kernel/git/torvalds/linux.git/tree/include/uapi/linux/wireguard.h).
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 
-use super::wire::Message;
+use super::wire::{Message, address_family};
 use super::{NetlinkError, Socket, Subsystem};
 use crate::Cidr;
 
@@ -158,15 +158,6 @@ fn put_allowed(m: &mut Message, allowed: Cidr) {
     m.put(FAMILY, &family.to_ne_bytes());
     m.put_ip(ADDRESS, allowed.addr);
     m.put_u8(MASK, allowed.prefix);
-}
-
-fn address_family(ip: IpAddr) -> u16 {
-    let family = if ip.is_ipv4() {
-        libc::AF_INET
-    } else {
-        libc::AF_INET6
-    };
-    u16::try_from(family).unwrap_or(0)
 }
 
 /// `struct sockaddr_in` or `struct sockaddr_in6`.

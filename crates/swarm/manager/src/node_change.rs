@@ -1,7 +1,7 @@
 //! Distinguishes the changes of a node that matter for its tasks from all others, such as heartbeats and
 //! certificates. The orchestrator and the scheduler look at a node again only after such a change.
 
-use skep_objects::swarmkit::Node;
+use skep_objects::swarmkit::{Node, node_status};
 
 /// Whether the node may now run other tasks than before.
 pub fn affects_tasks(old: &Node, new: &Node) -> bool {
@@ -9,6 +9,14 @@ pub fn affects_tasks(old: &Node, new: &Node) -> bool {
         || old.role != new.role
         || old.description != new.description
         || state_and_address(old) != state_and_address(new)
+}
+
+/// Whether the node is down.
+#[must_use]
+pub fn is_down(node: &Node) -> bool {
+    node.status
+        .as_ref()
+        .is_some_and(|status| status.state() == node_status::State::Down)
 }
 
 fn state_and_address(node: &Node) -> Option<(i32, &str)> {

@@ -39,3 +39,12 @@ pub(crate) mod flag {
     /// The table changed during a dump.
     pub const DUMP_INTR: u16 = 0x10;
 }
+
+pub(crate) fn address_family(ip: std::net::IpAddr) -> u16 {
+    let family = if ip.is_ipv4() {
+        libc::AF_INET
+    } else {
+        libc::AF_INET6
+    };
+    u16::try_from(family).unwrap_or(0)
+}

@@ -13,7 +13,7 @@
 use std::net::IpAddr;
 
 use super::{Policy, State};
-use crate::wire::{Message, Reply, flag};
+use crate::wire::{Message, Reply, address_family, flag};
 
 const NEW_STATE: u16 = 0x10;
 const DELETE_STATE: u16 = 0x11;
@@ -51,7 +51,7 @@ pub(super) fn new_state(state: &State, request_id: u32) -> Message {
     // Statistics and the sequence number of a request.
     out.extend([0; 16]);
     out.extend(request_id.to_ne_bytes());
-    out.extend(family(state.destination).to_ne_bytes());
+    out.extend(address_family(state.destination).to_ne_bytes());
     // No window, as in dockerd: packets may come in any order.
     out.extend([TRANSPORT_MODE, 0, 0]);
     out.extend([0; 7]);
@@ -67,7 +67,10 @@ pub(super) fn new_state(state: &State, request_id: u32) -> Message {
 }
 
 pub(super) fn state_gone(state: &State) -> Message {
-    delete_state(&id(state.destination, state.spi), family(state.destination))
+    delete_state(
+        &id(state.destination, state.spi),
+        address_family(state.destination),
+    )
 }
 
 /// `struct xfrm_usersa_id`, from a `struct xfrm_id`.
@@ -87,7 +90,7 @@ pub(super) fn new_policy(policy: &Policy, request_id: u32) -> Message {
     out.extend([0; 4]);
     let mut m = Message::new(UPDATE_POLICY, 0).fixed(&out);
     let mut template = id(policy.destination, policy.spi);
-    template.extend(family(policy.destination).to_ne_bytes());
+    template.extend(address_family(policy.destination).to_ne_bytes());
     template.extend([0; 2]);
     template.extend(address(policy.source));
     template.extend(request_id.to_ne_bytes());
@@ -153,7 +156,7 @@ fn selector(policy: &Policy) -> Vec<u8> {
     out.extend([0xff, 0xff]);
     // From any port.
     out.extend([0; 4]);
-    out.extend(family(policy.destination).to_ne_bytes());
+    out.extend(address_family(policy.destination).to_ne_bytes());
     let prefix = if policy.destination.is_ipv4() {
         32
     } else {
@@ -187,13 +190,4 @@ fn address(ip: IpAddr) -> [u8; 16] {
         IpAddr::V6(v6) => out = v6.octets(),
     }
     out
-}
-
-fn family(ip: IpAddr) -> u16 {
-    let family = if ip.is_ipv4() {
-        libc::AF_INET
-    } else {
-        libc::AF_INET6
-    };
-    u16::try_from(family).unwrap_or_default()
 }

@@ -34,7 +34,7 @@ pub fn from_network(network: &proto::Network) -> api::Network {
     }
 }
 
-/// Whether this is the network of the routing mesh. Old swarms marked it differently.
+/// Whether this is the network of the routing mesh. Clusters of Docker 1.12 mark it by a label.
 pub fn is_ingress(network: &proto::Network) -> bool {
     let Some(spec) = &network.spec else {
         return false;

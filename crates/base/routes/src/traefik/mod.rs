@@ -194,11 +194,7 @@ fn is_exposed(service: &ServiceInfo, arguments: &Arguments, builder: &mut Builde
 
 /// As Go reads them.
 fn boolean(value: &str) -> Option<bool> {
-    match value.trim() {
-        "1" | "t" | "T" | "true" | "TRUE" | "True" => Some(true),
-        "0" | "f" | "F" | "false" | "FALSE" | "False" => Some(false),
-        _ => None,
-    }
+    skep_objects::go_bool::parse(value.trim())
 }
 
 /// A list with commas.

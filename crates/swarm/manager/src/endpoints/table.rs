@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+pub use skep_objects::convert::network::is_ingress;
 use skep_objects::{
     skep_v1::{NodeEndpoint, ServiceEndpoint, TaskEndpoint},
     swarmkit::{
@@ -246,17 +247,6 @@ pub fn service_networks(service: &Service) -> impl Iterator<Item = &str> {
 /// The networks on which a node has an address.
 pub fn node_networks(node: &Node) -> impl Iterator<Item = &str> {
     node.attachments.iter().filter_map(network_id)
-}
-
-/// Whether this is the network of the routing mesh. Clusters of Docker 1.12 mark it by a label.
-pub fn is_ingress(network: &Network) -> bool {
-    let Some(spec) = &network.spec else {
-        return false;
-    };
-    let is_marked = |about: &Annotations| {
-        about.labels.contains_key("com.docker.swarm.internal") && about.name == "ingress"
-    };
-    spec.ingress || spec.annotations.as_ref().is_some_and(is_marked)
 }
 
 fn is_encrypted(network: &Arc<Network>) -> bool {

@@ -4,8 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use parking_lot::{Mutex, MutexGuard};
 use skep_objects::swarmkit::{
-    LogContext, LogSelector, LogSubscriptionOptions, Node, SubscribeLogsMessage,
-    SubscriptionMessage, node_status,
+    LogContext, LogSelector, LogSubscriptionOptions, SubscribeLogsMessage, SubscriptionMessage,
 };
 use skep_store::{Event, Object, Store, Watch};
 use tokio::sync::mpsc;
@@ -17,6 +16,7 @@ use super::{
     selection::{is_selected, select},
     subscription::Subscription,
 };
+use crate::node_change::is_down;
 
 type Listener = mpsc::UnboundedSender<SubscriptionMessage>;
 
@@ -263,11 +263,6 @@ impl LogBroker {
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock()
     }
-}
-
-fn is_down(node: &Node) -> bool {
-    let status = node.status.as_ref();
-    status.is_some_and(|status| status.state() == node_status::State::Down)
 }
 
 fn not_available(node: &str) -> String {

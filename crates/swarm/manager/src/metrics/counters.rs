@@ -6,10 +6,12 @@ use std::time::Duration;
 use prometheus::core::Collector;
 use prometheus::proto::MetricFamily;
 use prometheus::{Histogram, HistogramOpts, IntCounter};
-use skep_objects::swarmkit::{Task, TaskState, node_status};
+use skep_objects::swarmkit::{Task, TaskState};
 use skep_objects::timestamp::unix_nanos;
 use skep_store::{Event, Object, Store};
 use tokio_util::sync::CancellationToken;
+
+use crate::node_change::is_down;
 
 /// Upper bounds of a histogram's buckets, in seconds.
 const BOUNDS: [f64; 11] = [
@@ -117,10 +119,6 @@ impl Counters {
                 old: Object::Node(old),
                 new: Object::Node(new),
             } => {
-                let is_down = |node: &skep_objects::swarmkit::Node| {
-                    let status = node.status.as_ref();
-                    status.is_some_and(|s| s.state() == node_status::State::Down)
-                };
                 if is_down(new) && !is_down(old) {
                     self.nodes_lost.inc();
                 }

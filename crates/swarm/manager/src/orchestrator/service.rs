@@ -4,7 +4,7 @@ use skep_objects::ids::new_id;
 use skep_objects::jobs::CRONJOB_REPLICAS;
 use skep_objects::swarmkit::{
     Endpoint, NetworkAttachment, Node, Service, ServiceSpec, Task, TaskSpec, TaskState, TaskStatus,
-    node_spec::Availability, node_status, service_spec, task_spec,
+    node_spec::Availability, service_spec, task_spec,
 };
 use skep_objects::{Shared, Text};
 use skep_store::View;
@@ -13,6 +13,7 @@ use super::slot::SlotKey;
 use crate::clock::Moment;
 use crate::data_location::data_move::DataMove;
 use crate::named::{is_proxied, labels};
+pub use crate::node_change::is_down;
 use crate::scheduler::constraint::Constraint;
 use crate::scheduler::filter::has_platform;
 
@@ -258,14 +259,6 @@ pub fn availability(node: &Node) -> Availability {
     node.spec
         .as_ref()
         .map_or(Availability::Active, |spec| spec.availability())
-}
-
-/// Whether the node is down.
-#[must_use]
-pub fn is_down(node: &Node) -> bool {
-    node.status
-        .as_ref()
-        .is_some_and(|status| status.state() == node_status::State::Down)
 }
 
 /// Whether tasks must leave the node, because it was removed, is down or is being drained.

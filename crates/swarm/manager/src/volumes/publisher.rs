@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use skep_lease::{ReplicaSet, VolumeRecord as _};
 use skep_objects::swarmkit::volume_spec::VolumeAvailability;
-use skep_objects::swarmkit::{Node, Task, TaskState, Volume, node_status};
+use skep_objects::swarmkit::{Task, TaskState, Volume};
 use skep_objects::volume_notes::{self, Note};
 use skep_store::{Event, Object, StoreObject, TxError, View};
 
@@ -15,6 +15,7 @@ use super::publishing::{self, NodePresence};
 use super::replicated;
 use super::users::VolumeUsers;
 use crate::clock::{Moment, MonotonicTime};
+use crate::node_change::is_down;
 use crate::pass::{Pass, Stage};
 use crate::transitions::{self, Owner};
 
@@ -125,11 +126,6 @@ fn eviction(volume: &Volume, task: &Task) -> Option<String> {
     // A node whose disk has failed may be unable to report that its task has ended.
     let has_failed_over = replica_set.is_made && member.taken_at.is_some();
     (is_waiting || has_failed_over).then(|| replicated::failed_on(volume.name(), member))
-}
-
-fn is_down(node: &Node) -> bool {
-    let status = node.status.as_ref();
-    status.is_some_and(|status| status.state() == node_status::State::Down)
 }
 
 impl Stage for VolumePublisher {

@@ -2,10 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use skep_objects::{
-    DATA_PATH_LABEL,
-    swarmkit::{Node, node_status::State},
-};
+use skep_objects::{DATA_PATH_LABEL, swarmkit::Node};
 
 use super::{
     Hub,
@@ -14,11 +11,7 @@ use super::{
 use crate::endpoints::table::{
     data_path_address, is_dockerd, is_ingress, node_endpoint, node_networks, task_networks,
 };
-
-fn is_down(node: &Node) -> bool {
-    let status = node.status.as_ref();
-    status.is_some_and(|status| status.state() == State::Down)
-}
+use crate::node_change::is_down;
 
 /// Whether the node runs skep and so opens a stream for these tables. A dockerd never does.
 fn is_skep(node: &Node) -> bool {
