@@ -1,5 +1,6 @@
 //! The image of these tests: busybox of this machine, users to be, a file to copy up, a page to serve.
 
+use skep_testkit::images::ustar_header;
 use tar::EntryType;
 
 const APPLETS: &[&str] = &[
@@ -18,7 +19,7 @@ pub fn busybox() -> Vec<u8> {
         ("tmp", 0o1777),
         ("www", 0o755),
     ] {
-        let mut header = header(EntryType::Directory, mode, 0);
+        let mut header = ustar_header(EntryType::Directory, mode, 0);
         tar.append_data(&mut header, path, &b""[..]).unwrap();
     }
     let program = std::fs::read("/bin/busybox").unwrap();
@@ -34,24 +35,13 @@ pub fn busybox() -> Vec<u8> {
         ("www/page", 0o644, b"honey\n"),
     ];
     for (path, mode, bytes) in files {
-        let mut header = header(EntryType::Regular, mode, bytes.len());
+        let mut header = ustar_header(EntryType::Regular, mode, bytes.len());
         tar.append_data(&mut header, path, bytes).unwrap();
     }
     for applet in APPLETS {
-        let mut header = header(EntryType::Symlink, 0o777, 0);
+        let mut header = ustar_header(EntryType::Symlink, 0o777, 0);
         tar.append_link(&mut header, format!("bin/{applet}"), "busybox")
             .unwrap();
     }
     tar.into_inner().unwrap()
-}
-
-fn header(kind: EntryType, mode: u32, size: usize) -> tar::Header {
-    let mut header = tar::Header::new_ustar();
-    header.set_entry_type(kind);
-    header.set_mode(mode);
-    header.set_size(size as u64);
-    header.set_uid(0);
-    header.set_gid(0);
-    header.set_mtime(0);
-    header
 }

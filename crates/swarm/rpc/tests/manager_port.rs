@@ -106,6 +106,11 @@ async fn serve(root: &SigningRoot, identity: &NodeIdentity, leader: Leader) -> S
     serve_while(root, identity, leader, CancellationToken::new()).await
 }
 
+async fn serve_leader(root: &SigningRoot) -> Server {
+    let leader = identity(root, "leader", NodeRole::Manager);
+    serve(root, &leader, Leader::Local).await
+}
+
 /// Serves until the leader is deposed.
 async fn serve_while(
     root: &SigningRoot,
@@ -148,12 +153,7 @@ fn new_root() -> SigningRoot {
 #[tokio::test]
 async fn a_manager_may_what_a_worker_may_not() {
     let root = new_root();
-    let server = serve(
-        &root,
-        &identity(&root, "leader", NodeRole::Manager),
-        Leader::Local,
-    )
-    .await;
+    let server = serve_leader(&root).await;
     let manager = identity(&root, "m1", NodeRole::Manager);
     let channel = connect(&server.addr, &manager).await.unwrap();
     assert_eq!(who_am_i(channel).await.unwrap(), "m1 by None");
@@ -174,12 +174,7 @@ async fn a_manager_may_what_a_worker_may_not() {
 #[tokio::test]
 async fn a_follower_hands_calls_to_the_leader_with_their_origin() {
     let root = new_root();
-    let leader = serve(
-        &root,
-        &identity(&root, "leader", NodeRole::Manager),
-        Leader::Local,
-    )
-    .await;
+    let leader = serve_leader(&root).await;
     let follower = identity(&root, "follower", NodeRole::Manager);
     let link = Leader::Remote {
         raft_id: 1,
@@ -234,12 +229,7 @@ async fn a_call_does_not_wait_for_a_leader_that_was_deposed() {
 #[tokio::test]
 async fn a_node_of_another_swarm_is_distinguished_from_a_dead_link() {
     let (root, other) = (new_root(), new_root());
-    let server = serve(
-        &root,
-        &identity(&root, "leader", NodeRole::Manager),
-        Leader::Local,
-    )
-    .await;
+    let server = serve_leader(&root).await;
     let stranger = identity(&other, "m1", NodeRole::Manager);
     assert!(
         connect(&server.addr, &stranger)
@@ -259,12 +249,7 @@ async fn a_node_of_another_swarm_is_distinguished_from_a_dead_link() {
 #[tokio::test]
 async fn the_root_is_taken_only_with_the_tokens_digest() {
     let root = new_root();
-    let server = serve(
-        &root,
-        &identity(&root, "leader", NodeRole::Manager),
-        Leader::Local,
-    )
-    .await;
+    let server = serve_leader(&root).await;
     let token = JoinToken::generate(root.cert_pem());
     let roots = skep_rpc::fetch_root(&server.addr, &token).await.unwrap();
     assert_eq!(roots.pem(), root.cert_pem());

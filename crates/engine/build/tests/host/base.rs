@@ -1,6 +1,7 @@
 //! The base image of these tests: busybox, and programs of the usual languages that only leave traces.
 
-use tar::{Builder, EntryType, Header};
+use skep_testkit::images::ustar_header;
+use tar::{Builder, EntryType};
 
 const APPLETS: [&str; 48] = [
     "sh",
@@ -145,7 +146,7 @@ pub fn image() -> Vec<u8> {
         ("proc", 0o755),
         ("sys", 0o755),
     ] {
-        let mut header = header(EntryType::Directory, mode, 0);
+        let mut header = ustar_header(EntryType::Directory, mode, 0);
         tar.append_data(&mut header, path, &b""[..]).unwrap();
     }
     let busybox = std::fs::read("/bin/busybox").expect("busybox-static");
@@ -163,7 +164,7 @@ pub fn image() -> Vec<u8> {
         ("log", 0o666, b""),
     ];
     for (path, mode, bytes) in files {
-        let mut header = header(EntryType::Regular, mode, bytes.len());
+        let mut header = ustar_header(EntryType::Regular, mode, bytes.len());
         tar.append_data(&mut header, path, bytes).unwrap();
     }
     append_capable(&mut tar, "usr/sbin/listen");
@@ -174,7 +175,7 @@ pub fn image() -> Vec<u8> {
     let more = [("var/run", "/run"), ("bin/bash", "/usr/bin/tool")];
     let more = more.map(|(path, target)| (path.to_owned(), target));
     for (path, target) in links.chain(tools).chain(more) {
-        let mut header = header(EntryType::Symlink, 0o777, 0);
+        let mut header = ustar_header(EntryType::Symlink, 0o777, 0);
         tar.append_link(&mut header, path, target).unwrap();
     }
     tar.into_inner().unwrap()
@@ -190,21 +191,10 @@ fn append_capable(tar: &mut Builder<Vec<u8>>, path: &str) {
     line.push(b'\n');
     // With the length of its own two digits.
     line.splice(..0, (line.len() + 2).to_string().into_bytes());
-    let mut extension = header(EntryType::XHeader, 0o644, line.len());
+    let mut extension = ustar_header(EntryType::XHeader, 0o644, line.len());
     tar.append_data(&mut extension, "capability", &line[..])
         .unwrap();
     let text = b"#!/bin/sh\n";
-    let mut program = header(EntryType::Regular, 0o755, text.len());
+    let mut program = ustar_header(EntryType::Regular, 0o755, text.len());
     tar.append_data(&mut program, path, &text[..]).unwrap();
-}
-
-fn header(kind: EntryType, mode: u32, size: usize) -> Header {
-    let mut header = Header::new_ustar();
-    header.set_entry_type(kind);
-    header.set_mode(mode);
-    header.set_size(size as u64);
-    header.set_uid(0);
-    header.set_gid(0);
-    header.set_mtime(0);
-    header
 }

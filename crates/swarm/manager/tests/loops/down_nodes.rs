@@ -10,7 +10,7 @@ use skep_objects::swarmkit::{
     task_spec::Runtime,
 };
 
-use crate::loops::sim::Sim;
+use crate::loops::sim::{Sim, placement_mut};
 
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);
@@ -120,20 +120,9 @@ fn a_task_that_cannot_run_elsewhere_is_there_when_its_node_returns() {
     let changes: [fn(&mut ServiceSpec); 3] = [
         |spec| spec.mode = Some(Mode::Global(GlobalService {})),
         |spec| {
-            let placement = spec
-                .task
-                .get_or_insert_default()
-                .placement
-                .get_or_insert_default();
-            placement.constraints = vec!["node.id==n2".into()];
+            placement_mut(spec).constraints = vec!["node.id==n2".into()];
         },
-        |spec| {
-            spec.task
-                .get_or_insert_default()
-                .placement
-                .get_or_insert_default()
-                .max_replicas = 1
-        },
+        |spec| placement_mut(spec).max_replicas = 1,
     ];
     for change in changes {
         let mut sim = Sim::with_web(3, change);
@@ -150,12 +139,7 @@ fn a_task_that_cannot_run_elsewhere_is_there_when_its_node_returns() {
 #[test]
 fn a_waiting_task_moves_when_another_node_can_run_it() {
     let mut sim = Sim::with_web(1, |spec| {
-        let placement = spec
-            .task
-            .get_or_insert_default()
-            .placement
-            .get_or_insert_default();
-        placement.constraints = vec!["node.labels.db==yes".into()];
+        placement_mut(spec).constraints = vec!["node.labels.db==yes".into()];
     });
     sim.set_label("n1", "db", "yes");
     sim.settle();
@@ -184,14 +168,7 @@ fn a_task_that_exits_restarts_where_its_volume_is() {
     );
     // The scheduler would prefer the other nodes.
     let mut busy = crate::loops::sim::service("busy", "nginx:1", 3);
-    let placement = busy
-        .spec
-        .as_mut()
-        .unwrap()
-        .task
-        .get_or_insert_default()
-        .placement
-        .get_or_insert_default();
+    let placement = placement_mut(busy.spec.as_mut().unwrap());
     placement.constraints = vec![format!("node.id=={home}")];
     sim.write(|tx| tx.create_service(busy));
     sim.settle();

@@ -6,7 +6,7 @@ use skep_objects::swarmkit::node_spec::Availability;
 use skep_objects::swarmkit::{ServiceSpec, TaskState, UpdateConfig, update_config::UpdateOrder};
 use skep_objects::timestamp::duration_message;
 
-use crate::loops::sim::Sim;
+use crate::loops::sim::{Sim, placement_mut};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -60,11 +60,7 @@ fn moves_keep_the_delay_of_updates() {
 fn a_drain_ends_although_no_other_node_has_room() {
     let mut sim = Sim::with_web(3, |spec| {
         start_first(spec, Duration::ZERO);
-        spec.task
-            .get_or_insert_default()
-            .placement
-            .get_or_insert_default()
-            .max_replicas = 1;
+        placement_mut(spec).max_replicas = 1;
     });
     sim.set_availability("n1", Availability::Drain);
     sim.settle();

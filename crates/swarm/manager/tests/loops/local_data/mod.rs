@@ -12,7 +12,7 @@ use skep_objects::local_data::{MoveRequest, SlotData};
 use skep_objects::swarmkit::{Mount, ReplicatedService, ServiceSpec, mount, service_spec::Mode};
 use skep_store::records::{NamedRecord as _, Record as _};
 
-use super::sim::{Sim, service};
+use super::sim::{Sim, placement_mut, service};
 
 const MINUTE: Duration = Duration::from_secs(60);
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
@@ -102,12 +102,7 @@ fn add_load(sim: &mut Sim, node: &str) {
 }
 
 fn constrain(spec: &mut ServiceSpec, constraint: &str) {
-    let placement = spec
-        .task
-        .get_or_insert_default()
-        .placement
-        .get_or_insert_default();
-    placement.constraints = vec![constraint.into()];
+    placement_mut(spec).constraints = vec![constraint.into()];
 }
 
 fn label(spec: &mut ServiceSpec, name: &str, value: &str) {

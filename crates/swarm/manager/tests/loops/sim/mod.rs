@@ -16,8 +16,8 @@ use skep_objects::swarmkit::service_spec::Mode;
 use skep_objects::swarmkit::task_spec::Runtime;
 use skep_objects::swarmkit::{
     Annotations, Cluster, ContainerSpec, Network, NetworkSpec, Node, NodeDescription, NodeSpec,
-    NodeStatus, Platform, ReplicatedService, Resources, Service, ServiceSpec, Task, TaskSpec,
-    TaskState, Version, node_status,
+    NodeStatus, Placement, Platform, ReplicatedService, Resources, Service, ServiceSpec, Task,
+    TaskSpec, TaskState, Version, node_status,
 };
 use skep_store::{Event, ManualClock, Store, Tx, TxError, UpdateError, View, Watch};
 
@@ -288,4 +288,11 @@ impl Sim {
             .advance_nanos(i64::try_from(by.as_nanos()).unwrap());
         self.now += by;
     }
+}
+
+pub fn placement_mut(spec: &mut ServiceSpec) -> &mut Placement {
+    spec.task
+        .get_or_insert_default()
+        .placement
+        .get_or_insert_default()
 }

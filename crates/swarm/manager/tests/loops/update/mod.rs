@@ -11,7 +11,7 @@ use skep_objects::swarmkit::update_status::UpdateState;
 use skep_objects::swarmkit::{ServiceSpec, Task, TaskState, UpdateConfig, UpdateStatus};
 use skep_objects::timestamp::duration_message;
 
-use crate::loops::sim::{Sim, image, service, set_image};
+use crate::loops::sim::{Sim, image, placement_mut, service, set_image};
 
 fn status(sim: &Sim) -> UpdateStatus {
     let service = sim.view().service("web").cloned().unwrap();
@@ -157,12 +157,7 @@ fn changed_constraints_move_only_the_tasks_that_break_them() {
     let mut sim = swarm("nginx:1", 3, |_| ());
     let before: Vec<String> = sim.live("web").iter().map(|task| task.id.clone()).collect();
     sim.update_service("web", |spec| {
-        let placement = spec
-            .task
-            .get_or_insert_default()
-            .placement
-            .get_or_insert_default();
-        placement.constraints = vec!["node.hostname!=n1".into()];
+        placement_mut(spec).constraints = vec!["node.hostname!=n1".into()];
     });
     sim.advance(Duration::from_secs(10));
     assert!(!sim.running("web").contains_key("n1"));
