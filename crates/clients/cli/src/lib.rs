@@ -21,6 +21,7 @@ mod error;
 #[doc(hidden)]
 pub mod fuzz;
 mod grammar;
+mod json;
 mod manual;
 mod opts;
 mod output;

@@ -8,6 +8,7 @@ use crate::context::Context;
 use crate::credentials::{self, DOCKER_HUB};
 use crate::error::CliError;
 use crate::grammar::{Arity, Command, Matches, command};
+use crate::json::elements;
 use crate::output::{Format, Item, List, Row, truncated};
 
 pub(super) const COMMANDS: &[Command] = &[command(
@@ -62,10 +63,7 @@ async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
     let full = matches.flag("no-trunc");
     let format = Format::read(matches.text("format"));
     let table = matches!(format, Format::Table);
-    let items: Vec<Item> = found
-        .as_array()
-        .into_iter()
-        .flatten()
+    let items: Vec<Item> = elements(&found)
         .map(|image| item(image, full, table))
         .collect();
     LIST.print(&format, &items)

@@ -15,6 +15,7 @@ pub(crate) use skep_objects::VERSION_OF_LABEL;
 use super::objects::text;
 use crate::context::Context;
 use crate::error::{CliError, ErrorCause, cause_of};
+use crate::json::elements;
 
 /// Longest name of a secret or config.
 const MAX_NAME_LENGTH: usize = 64;
@@ -63,10 +64,7 @@ pub(crate) async fn versions(
     let filter = json!({"name": {beginning: true}}).to_string();
     let path = url(&format!("/{kind}s"), &[("filters", &filter)]);
     let found = context.client.get(&path).await?;
-    let mut all: Vec<Version> = found
-        .as_array()
-        .into_iter()
-        .flatten()
+    let mut all: Vec<Version> = elements(&found)
         .filter(|object| versionless_name(object) == name)
         .map(|object| Version {
             number: number(object),

@@ -10,6 +10,7 @@ use tokio::sync::mpsc::unbounded_channel;
 use crate::context::Context;
 use crate::credentials::{self, DOCKER_HUB};
 use crate::error::CliError;
+use crate::json::elements;
 
 /// The header `X-Registry-Auth` for an image of a service. Empty without credentials, and if `is_wanted` is
 /// false.
@@ -97,10 +98,7 @@ pub async fn pinned_image(
         .await
         .ok()?;
     let digest = answer["Descriptor"]["digest"].as_str()?;
-    let platforms = answer["Platforms"]
-        .as_array()
-        .into_iter()
-        .flatten()
+    let platforms = elements(&answer["Platforms"])
         .map(|platform| json!({"Architecture": platform["architecture"], "OS": platform["os"]}))
         .collect();
     Some((format!("{}@{digest}", reference.familiar()), platforms))

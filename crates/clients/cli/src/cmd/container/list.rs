@@ -9,6 +9,7 @@ use crate::cmd::objects::{label_text, text};
 use crate::context::Context;
 use crate::error::CliError;
 use crate::grammar::Matches;
+use crate::json::elements;
 use crate::output::{
     Format, Item, List, Row, Template, bytes_decimal_to, coarse_duration, of_unix, quoted,
     short_id, truncated,
@@ -147,11 +148,7 @@ fn row(container: &Value, full: bool) -> Row {
         false => quoted(&truncated(command, 20)),
     };
     let created = container["Created"].as_i64().unwrap_or(0);
-    let names = container["Names"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .filter_map(Value::as_str);
+    let names = elements(&container["Names"]).filter_map(Value::as_str);
     // Names that come from links have more slashes.
     let names: Vec<_> = names
         .map(|name| name.trim_start_matches('/'))
@@ -165,7 +162,7 @@ fn row(container: &Value, full: bool) -> Row {
         .flatten()
         .map(|(name, _)| name.as_str())
         .collect();
-    let all_mounts = container["Mounts"].as_array().into_iter().flatten();
+    let all_mounts = elements(&container["Mounts"]);
     let volumes = all_mounts
         .clone()
         .filter(|mount| text(mount, "/Driver") == "local")
@@ -217,10 +214,7 @@ fn size(container: &Value) -> String {
 /// `90/udp, 443-444/tcp, 127.0.0.1:8111->80/tcp`: ports that keep their number, ranges together,
 /// then the others one by one.
 fn ports(ports: &Value) -> String {
-    let mut all: Vec<(u64, &str, u64, &str)> = ports
-        .as_array()
-        .into_iter()
-        .flatten()
+    let mut all: Vec<(u64, &str, u64, &str)> = elements(ports)
         .map(|port| {
             let number = |name: &str| port[name].as_u64().unwrap_or(0);
             (

@@ -9,6 +9,7 @@ use crate::cmd::objects::{TemplateRules, inspect, text};
 use crate::context::Context;
 use crate::error::CliError;
 use crate::grammar::Matches;
+use crate::json::elements;
 use crate::output::{table_of, unix_query};
 
 /// Columns of `top` are at least this wide.
@@ -79,7 +80,7 @@ pub(super) async fn port(context: &Context, matches: &Matches) -> Result<(), Cli
     };
     let mut lines = Vec::new();
     for (name, bindings) in ports.into_iter().flatten() {
-        for binding in bindings.as_array().into_iter().flatten() {
+        for binding in elements(bindings) {
             let ip = text(binding, "/HostIp");
             let ip = if ip.contains(':') {
                 format!("[{ip}]")
@@ -112,21 +113,11 @@ pub(super) async fn top(context: &Context, matches: &Matches) -> Result<(), CliE
     let path = url(&path, &[("ps_args", &options)]);
     let answer = context.client.get(&path).await?;
     let cells = |row: &Value| -> Vec<String> {
-        let row = row
-            .as_array()
-            .into_iter()
-            .flatten()
-            .filter_map(Value::as_str);
+        let row = elements(row).filter_map(Value::as_str);
         row.map(str::to_owned).collect()
     };
     let mut rows = vec![cells(&answer["Titles"])];
-    rows.extend(
-        answer["Processes"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .map(cells),
-    );
+    rows.extend(elements(&answer["Processes"]).map(cells));
     print!("{}", table_of(&rows, TOP_WIDTH));
     Ok(())
 }

@@ -9,6 +9,7 @@ use crate::cmd::objects::text;
 use crate::context::Context;
 use crate::error::CliError;
 use crate::grammar::Matches;
+use crate::json::elements;
 use crate::opts::platform_json;
 use crate::output::{Format, Item, List, Row, bytes_decimal_to, short_id, truncated};
 
@@ -18,10 +19,7 @@ pub(super) async fn history(context: &Context, matches: &Matches) -> Result<(), 
     let path = url(&path, &[("platform", &platform)]);
     let layers = context.client.get(&path).await?;
     let (full, human) = (matches.flag("no-trunc"), matches.flag("human"));
-    let items: Vec<Item> = layers
-        .as_array()
-        .into_iter()
-        .flatten()
+    let items: Vec<Item> = elements(&layers)
         .map(|layer| layer_item(layer, full, human))
         .collect();
     let format = matches.text("format");

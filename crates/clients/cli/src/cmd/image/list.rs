@@ -10,6 +10,7 @@ use crate::cmd::objects::{TemplateRules, inspect, text};
 use crate::context::Context;
 use crate::error::CliError;
 use crate::grammar::Matches;
+use crate::json::elements;
 use crate::opts::platform_json;
 use crate::output::{Format, Item, List, Row, bytes_decimal, bytes_decimal_to, of_unix, short_id};
 
@@ -67,7 +68,7 @@ pub(super) async fn ls(context: &Context, matches: &Matches) -> Result<(), CliEr
     let text = list_format(context, matches, "imagesFormat");
     let format = Format::read(text);
     let by_digest = matches.flag("digests") || text.contains(".Digest");
-    let images = found.as_array().into_iter().flatten();
+    let images = elements(&found);
     let items: Vec<Item> = images
         .flat_map(|image| items_of(image, full, by_digest))
         .collect();
@@ -105,11 +106,7 @@ pub(super) async fn ls(context: &Context, matches: &Matches) -> Result<(), CliEr
 pub(crate) fn items_of(image: &Value, full: bool, by_digest: bool) -> Vec<Item> {
     let none = "<none>";
     let names = |field: &str| -> Vec<&str> {
-        let names = image[field]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .filter_map(Value::as_str);
+        let names = elements(&image[field]).filter_map(Value::as_str);
         names.filter(|name| !name.starts_with("<none>")).collect()
     };
     let (tags, digests) = (names("RepoTags"), names("RepoDigests"));

@@ -11,6 +11,7 @@ use super::objects::{TemplateRules, inspect, text};
 use crate::context::Context;
 use crate::error::CliError;
 use crate::grammar::{Arity, Command, Matches, command};
+use crate::json::elements;
 use crate::output::{Format, Item, List, Row, short_id, truncated};
 
 pub(super) const COMMANDS: &[Command] = &[
@@ -114,12 +115,7 @@ async fn ls(context: &Context, matches: &Matches) -> Result<(), CliError> {
         .await?;
     let full = matches.flag("no-trunc");
     let format = listing::list_format(context, matches, "pluginsFormat");
-    let items: Vec<Item> = found
-        .as_array()
-        .into_iter()
-        .flatten()
-        .map(|plugin| item(plugin, full))
-        .collect();
+    let items: Vec<Item> = elements(&found).map(|plugin| item(plugin, full)).collect();
     if matches.flag("quiet") && matches!(format, "" | "table") {
         items
             .iter()

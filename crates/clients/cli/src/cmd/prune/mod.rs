@@ -11,6 +11,7 @@ use super::objects::confirm;
 use crate::context::Context;
 use crate::error::CliError;
 use crate::grammar::Matches;
+use crate::json::elements;
 use crate::output::bytes_decimal;
 
 const QUESTION: &str = "Are you sure you want to continue?";
@@ -18,10 +19,7 @@ const QUESTION: &str = "Are you sure you want to continue?";
 /// The filters of the command line, and those of `config.json` that do not contradict them.
 fn all_filters(context: &Context, matches: &Matches) -> Vec<String> {
     let mut all = matches.list("filter").to_vec();
-    let settled = context.config["pruneFilters"]
-        .as_array()
-        .into_iter()
-        .flatten();
+    let settled = elements(&context.config["pruneFilters"]);
     for filter in settled.filter_map(Value::as_str) {
         let opposite = match filter.split_once('=') {
             Some(("label", value)) => format!("label!={value}"),

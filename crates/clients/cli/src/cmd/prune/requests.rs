@@ -6,6 +6,7 @@ use skep_client::{filters, url};
 use crate::cmd::objects::text;
 use crate::context::Context;
 use crate::error::CliError;
+use crate::json::elements;
 
 /// The removed objects and the freed bytes.
 #[derive(Debug, Default)]
@@ -47,19 +48,14 @@ pub(super) async fn prune(
             None => format!("deleted: {}", text(gone, "/Deleted")),
         },
     };
-    let warnings = answer["Warnings"].as_array().into_iter().flatten();
+    let warnings = elements(&answer["Warnings"]);
     Ok(PruneReport {
         title,
         warnings: warnings
             .filter_map(Value::as_str)
             .map(str::to_owned)
             .collect(),
-        lines: answer[field]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .map(line)
-            .collect(),
+        lines: elements(&answer[field]).map(line).collect(),
         bytes: answer["SpaceReclaimed"].as_f64().unwrap_or(0.0),
     })
 }
@@ -144,7 +140,7 @@ pub(super) async fn prune_builds(
         Err(error) if matches!(error.status, Some(404 | 501)) => Ok(PruneReport::default()),
         answer => {
             let answer = answer?;
-            let names = answer["CachesDeleted"].as_array().into_iter().flatten();
+            let names = elements(&answer["CachesDeleted"]);
             Ok(PruneReport {
                 title: "Deleted build cache objects",
                 lines: names.filter_map(Value::as_str).map(str::to_owned).collect(),

@@ -8,6 +8,7 @@ use crate::cmd::objects::text;
 use crate::context::Context;
 use crate::error::CliError;
 use crate::grammar::Matches;
+use crate::json::elements;
 use crate::opts::{pinned_image, service_auth_header, service_headers};
 
 pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
@@ -95,9 +96,5 @@ pub(crate) fn not_updated(name: &str) -> CliError {
 }
 
 fn daemon_warnings(answer: &Value) -> impl Iterator<Item = &str> {
-    answer["Warnings"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .filter_map(Value::as_str)
+    elements(&answer["Warnings"]).filter_map(Value::as_str)
 }

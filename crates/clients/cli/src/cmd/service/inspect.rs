@@ -11,6 +11,7 @@ use crate::cmd::objects::{TemplateRules, inspect, text};
 use crate::context::Context;
 use crate::error::{CliError, join};
 use crate::grammar::Matches;
+use crate::json::elements;
 
 pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
     let format = matches.text("format");
@@ -60,10 +61,7 @@ async fn find(context: &Context, name: &str) -> Result<Value, CliError> {
 
 async fn pretty(context: &Context, matches: &Matches) -> Result<(), CliError> {
     let networks = context.client.get("/networks").await?;
-    let networks: BTreeMap<String, String> = networks
-        .as_array()
-        .into_iter()
-        .flatten()
+    let networks: BTreeMap<String, String> = elements(&networks)
         .map(|network| {
             (
                 text(network, "/Id").to_owned(),

@@ -7,6 +7,7 @@ use crate::cmd::objects::{each, text};
 use crate::context::Context;
 use crate::error::CliError;
 use crate::grammar::Matches;
+use crate::json::elements;
 use crate::output::{Format, Row, natural_cmp, print_rows, short_id};
 
 const COLUMNS: [(&str, &str); 6] = [
@@ -37,7 +38,7 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
 }
 
 pub(crate) fn print_services(services: &Value, format: &str, quiet: bool) -> Result<(), CliError> {
-    let mut services: Vec<&Value> = services.as_array().into_iter().flatten().collect();
+    let mut services: Vec<&Value> = elements(services).collect();
     services.sort_by(|a, b| natural_cmp(text(a, "/Spec/Name"), text(b, "/Spec/Name")));
     if quiet && format.is_empty() {
         for service in services {
@@ -132,10 +133,7 @@ pub(crate) fn image(image: &str) -> &str {
 
 /// `*:80-82->8080-8082/tcp, ...`: ingress ports, runs of them merged.
 pub(super) fn ports(ports: &Value) -> String {
-    let mut all: Vec<(String, u64, u64)> = ports
-        .as_array()
-        .into_iter()
-        .flatten()
+    let mut all: Vec<(String, u64, u64)> = elements(ports)
         .filter(|port| text(port, "/PublishMode") == "ingress")
         .map(|port| {
             let number = |field: &str| port[field].as_u64().unwrap_or(0);

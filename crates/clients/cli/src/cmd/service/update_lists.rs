@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value, json};
 
 use crate::grammar::Matches;
+use crate::json::elements;
 use crate::opts::pairs_to_object;
 
 pub(super) fn change_list(parent: &mut Value, field: &str, removed: &[String], added: Vec<String>) {
@@ -73,9 +74,7 @@ pub(super) fn remove(parent: &mut Value, field: &str) {
 }
 
 pub(super) fn strings(list: &Value) -> Vec<String> {
-    list.as_array()
-        .into_iter()
-        .flatten()
+    elements(list)
         .filter_map(|item| item.as_str().map(str::to_owned))
         .collect()
 }

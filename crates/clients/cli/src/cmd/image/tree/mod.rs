@@ -10,6 +10,7 @@ use self::render::render;
 use crate::cmd::objects::text;
 use crate::error::CliError;
 use crate::grammar::Matches;
+use crate::json::elements;
 use crate::output::short_id;
 
 /// Refuses flags that a tree cannot follow.
@@ -47,12 +48,7 @@ pub(super) fn print(images: &Value, matches: &Matches) {
     let has_name = |image: &&Value| {
         shows_all || !list(image, "RepoTags").is_empty() || !list(image, "RepoDigests").is_empty()
     };
-    let mut images: Vec<&Value> = images
-        .as_array()
-        .into_iter()
-        .flatten()
-        .filter(has_name)
-        .collect();
+    let mut images: Vec<&Value> = elements(images).filter(has_name).collect();
     images.sort_by_key(|image| -image["Created"].as_i64().unwrap_or(0));
     let groups: Vec<Vec<TreeLine>> = images.into_iter().map(lines_of_image).collect();
     let is_terminal = std::io::stdout().is_terminal();
@@ -69,7 +65,7 @@ fn terminal_width() -> usize {
 }
 
 fn list<'a>(image: &'a Value, field: &str) -> Vec<&'a str> {
-    let names = image[field].as_array().into_iter().flatten();
+    let names = elements(&image[field]);
     names.filter_map(Value::as_str).collect()
 }
 
@@ -83,10 +79,7 @@ fn lines_of_image(image: &Value) -> Vec<TreeLine> {
     if is_dim {
         names.push("<untagged>".to_owned());
     }
-    let mut platforms: Vec<TreeLine> = image["Manifests"]
-        .as_array()
-        .into_iter()
-        .flatten()
+    let mut platforms: Vec<TreeLine> = elements(&image["Manifests"])
         .filter(|manifest| text(manifest, "/Kind") == "image")
         .map(line_of_platform)
         .collect();

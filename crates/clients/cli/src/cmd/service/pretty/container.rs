@@ -5,8 +5,9 @@ use std::fmt::Write as _;
 use serde_json::Value;
 use skep_objects::extras::Extra;
 
-use super::{items, line, words};
+use super::{line, words};
 use crate::cmd::objects::text;
+use crate::json::elements;
 use crate::output::go_duration;
 
 pub(super) fn container_lines(out: &mut String, container: &Value, image: &str) {
@@ -64,7 +65,7 @@ pub(super) fn capabilities(out: &mut String, container: &Value) {
             );
         }
     }
-    let mut limits = items(&container["Ulimits"]).peekable();
+    let mut limits = elements(&container["Ulimits"]).peekable();
     if limits.peek().is_some() {
         line(out, "Ulimits:");
     }
@@ -75,7 +76,7 @@ pub(super) fn capabilities(out: &mut String, container: &Value) {
 }
 
 pub(super) fn mounts(out: &mut String, container: &Value) {
-    let mut mounts = items(&container["Mounts"]).peekable();
+    let mut mounts = elements(&container["Mounts"]).peekable();
     if mounts.peek().is_some() {
         line(out, "Mounts:");
     }
@@ -89,7 +90,7 @@ pub(super) fn mounts(out: &mut String, container: &Value) {
 
 pub(super) fn files(out: &mut String, container: &Value) {
     for (field, name) in [("Configs", "/ConfigName"), ("Secrets", "/SecretName")] {
-        let mut references = items(&container[field])
+        let mut references = elements(&container[field])
             .filter(|reference| reference.get("File").is_some())
             .peekable();
         if references.peek().is_some() {
@@ -115,7 +116,7 @@ pub(super) fn health(out: &mut String, check: &Value) {
         time("StartPeriod"),
         time("Timeout"),
     );
-    let tests: Vec<&str> = items(&check["Test"]).filter_map(Value::as_str).collect();
+    let tests: Vec<&str> = elements(&check["Test"]).filter_map(Value::as_str).collect();
     if tests.is_empty() {
         return;
     }

@@ -9,6 +9,7 @@ use serde_json::Value;
 use self::container::{capabilities, container_lines, extras, files, health, mounts};
 use super::list::mode;
 use crate::cmd::objects::text;
+use crate::json::elements;
 use crate::output::go_duration;
 
 /// `networks` are names by id. `names` are lines of skep's own, if there are any.
@@ -37,7 +38,7 @@ pub(super) fn describe(
     files(&mut out, container);
     log_driver(&mut out, &template["LogDriver"]);
     resources(&mut out, &template["Resources"]);
-    let attached: Vec<&str> = items(&template["Networks"])
+    let attached: Vec<&str> = elements(&template["Networks"])
         .map(|network| text(network, "/Target"))
         .map(|id| networks.get(id).map_or(id, String::as_str))
         .collect();
@@ -61,12 +62,8 @@ fn line(out: &mut String, text: &str) {
     out.push('\n');
 }
 
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
-}
-
 fn words(list: &Value) -> String {
-    items(list)
+    elements(list)
         .filter_map(Value::as_str)
         .collect::<Vec<_>>()
         .join(" ")
@@ -122,7 +119,7 @@ fn placement(out: &mut String, placement: &Value) {
     if !constraints.is_empty() {
         line(out, &format!(" Constraints:\t[{constraints}]"));
     }
-    let preferences: Vec<_> = items(&placement["Preferences"])
+    let preferences: Vec<_> = elements(&placement["Preferences"])
         .map(|preference| format!("spread={}", text(preference, "/Spread/SpreadDescriptor")))
         .collect();
     if !preferences.is_empty() {
@@ -202,7 +199,7 @@ fn resources(out: &mut String, resources: &Value) {
 }
 
 fn ports(out: &mut String, ports: &Value) {
-    let ports: Vec<&Value> = items(ports).collect();
+    let ports: Vec<&Value> = elements(ports).collect();
     let Some(last) = ports.len().checked_sub(1) else {
         return;
     };

@@ -22,6 +22,7 @@ use crate::cmd::objects::text;
 use crate::cmd::typed::decode;
 use crate::context::Context;
 use crate::error::CliError;
+use crate::json::elements;
 use crate::output::{Extent, Messages};
 use crate::program;
 
@@ -299,10 +300,7 @@ async fn fetch_tasks(
     let path = url("/tasks", &[("filters", &filter)]);
     let tasks = context.client.get(&path).await?;
     let nodes = context.client.get("/nodes").await?;
-    let up = nodes
-        .as_array()
-        .into_iter()
-        .flatten()
+    let up = elements(&nodes)
         .filter(|node| text(node, "/Status/State") != "down")
         .map(|node| text(node, "/ID").to_owned());
     Ok((tasks.as_array().cloned().unwrap_or_default(), up.collect()))

@@ -7,6 +7,7 @@ use serde_json::Value;
 use crate::cmd::objects::text;
 use crate::context::Context;
 use crate::error::CliError;
+use crate::json::elements;
 
 /// No event reports the end of a run.
 const POLL_PAUSE: Duration = Duration::from_millis(500);
@@ -26,11 +27,7 @@ pub(super) async fn await_manual_run(
             .client
             .get(&format!("/services/{}/runs", text(service, "/ID")))
             .await?;
-        let run = found["Runs"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .find(|it| it["Trigger"] == "manual");
+        let run = elements(&found["Runs"]).find(|it| it["Trigger"] == "manual");
         match run.map(|it| (text(it, "/Result"), text(it, "/Message"))) {
             None | Some(("succeeded", _)) => return Ok(()),
             Some(("waiting" | "running", _)) => tokio::time::sleep(POLL_PAUSE).await,

@@ -4,6 +4,7 @@ use serde_json::Value;
 
 use crate::cmd::objects::text;
 use crate::cmd::system::swarm_info;
+use crate::json::elements;
 use crate::output::bytes_binary;
 
 /// The server's part, a line each thing.
@@ -24,12 +25,7 @@ pub(crate) fn line(out: &mut String, indent: usize, text: &str) {
 }
 
 fn texts(value: &Value) -> Vec<&str> {
-    value
-        .as_array()
-        .into_iter()
-        .flatten()
-        .filter_map(Value::as_str)
-        .collect()
+    elements(value).filter_map(Value::as_str).collect()
 }
 
 fn engine(info: &Value, out: &mut String) {
@@ -52,7 +48,7 @@ fn engine(info: &Value, out: &mut String) {
             put(1, name, &info[field]);
         }
     }
-    for pair in info["DriverStatus"].as_array().into_iter().flatten() {
+    for pair in elements(&info["DriverStatus"]) {
         put(2, pair[0].as_str().unwrap_or_default(), &pair[1]);
     }
     for (name, field) in [
