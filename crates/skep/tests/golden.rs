@@ -306,10 +306,7 @@ fn swarm_networks_are_listed_as_managers_know_them() {
     let body = requests("network-create", "/networks/create").remove(0);
     let spec = convert::network::to_spec(decode::from_value(body).expect("a network"));
     let ipam = proto::IpamOptions {
-        driver: Some(proto::Driver {
-            name: "default".into(),
-            ..proto::Driver::default()
-        }),
+        driver: Some(proto::Driver::named("default")),
         configs: vec![proto::IpamConfig {
             subnet: "10.50.0.0/24".into(),
             gateway: "10.50.0.1".into(),

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use crate::swarmkit::task_spec::Runtime;
 use crate::swarmkit::{
-    Annotations, Cluster, Config, ContainerSpec, Network, Node, Secret, Service, TaskSpec,
-    TaskState, TaskStatus, Volume,
+    Annotations, Cluster, Config, ContainerSpec, Driver, Network, NetworkAttachmentConfig, Node,
+    Secret, Service, TaskSpec, TaskState, TaskStatus, Volume,
 };
 
 static NO_LABELS: BTreeMap<String, String> = BTreeMap::new();
@@ -25,6 +25,26 @@ impl ContainerSpec {
     pub fn with_image(image: impl Into<String>) -> Self {
         Self {
             image: image.into(),
+            ..Self::default()
+        }
+    }
+}
+
+impl Driver {
+    /// A driver without options.
+    pub fn named(name: impl Into<String>) -> Self {
+        Self {
+            name: name.into(),
+            ..Self::default()
+        }
+    }
+}
+
+impl NetworkAttachmentConfig {
+    /// An attachment to this network, without aliases or fixed addresses.
+    pub fn with_target(target: impl Into<String>) -> Self {
+        Self {
+            target: target.into(),
             ..Self::default()
         }
     }

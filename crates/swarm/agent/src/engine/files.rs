@@ -179,10 +179,7 @@ mod tests {
         });
         let spec = ConfigSpec {
             data: b"{{.Task.ID}} {{env \"A\"}} {{secret \"password\"}}".to_vec(),
-            templating: Some(Driver {
-                name: "golang".into(),
-                ..Default::default()
-            }),
+            templating: Some(Driver::named("golang")),
             ..Default::default()
         };
         let config = Item::Config(Config {

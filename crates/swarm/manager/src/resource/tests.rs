@@ -23,10 +23,7 @@ async fn store() -> Store {
 }
 
 async fn ask(store: &Store, target: &str) -> Result<String, String> {
-    let config = NetworkAttachmentConfig {
-        target: target.to_owned(),
-        ..Default::default()
-    };
+    let config = NetworkAttachmentConfig::with_target(target);
     ask_for(store, "c1", config).await
 }
 
@@ -91,10 +88,7 @@ async fn a_container_that_is_renamed_keeps_its_place() {
 #[tokio::test]
 async fn a_node_has_so_many_attachments_of_so_many_bytes() {
     let store = store().await;
-    let config = || NetworkAttachmentConfig {
-        target: "open".to_owned(),
-        ..Default::default()
-    };
+    let config = || NetworkAttachmentConfig::with_target("open");
     let large = NetworkAttachmentConfig {
         aliases: vec!["a".repeat(1000); 20],
         ..config()

@@ -54,10 +54,7 @@ async fn references_are_found_from_the_other_side() {
     };
     let spec = TaskSpec {
         runtime: Some(task_spec::Runtime::Container(container)),
-        networks: vec![NetworkAttachmentConfig {
-            target: "net".into(),
-            ..Default::default()
-        }],
+        networks: vec![NetworkAttachmentConfig::with_target("net")],
         ..TaskSpec::default()
     };
     let mut web = service("s", "web");

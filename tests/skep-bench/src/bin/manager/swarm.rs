@@ -76,10 +76,7 @@ pub fn service(number: usize, replicas: u64) -> Service {
     };
     let task = TaskSpec {
         runtime: Some(Runtime::Container(container)),
-        networks: vec![NetworkAttachmentConfig {
-            target: "back".into(),
-            ..Default::default()
-        }],
+        networks: vec![NetworkAttachmentConfig::with_target("back")],
         ..Default::default()
     };
     Service {

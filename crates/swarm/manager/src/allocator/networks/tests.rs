@@ -63,10 +63,7 @@ fn first_network_gets_10_0_0_0_and_vni_4096() {
 
 #[test]
 fn node_local_networks_get_a_driver_state_only() {
-    let driver_config = Some(Driver {
-        name: "host".into(),
-        ..Default::default()
-    });
+    let driver_config = Some(Driver::named("host"));
     let mut host = network(
         "h",
         NetworkSpec {

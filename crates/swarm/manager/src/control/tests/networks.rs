@@ -34,10 +34,7 @@ async fn the_routing_mesh_needs_its_network() {
     );
     let mut attached = spec("other");
     let target = ingress.id.clone();
-    attached.task.as_mut().unwrap().networks = vec![NetworkAttachmentConfig {
-        target,
-        ..Default::default()
-    }];
+    attached.task.as_mut().unwrap().networks = vec![NetworkAttachmentConfig::with_target(target)];
     refused(
         fixture.create_service(attached).await,
         Code::InvalidArgument,
@@ -50,10 +47,7 @@ async fn a_network_in_use_stays() {
     let fixture = Fixture::new(vec![]);
     let network = fixture.network("net", false).await;
     let mut attached = spec("web");
-    let attachment = NetworkAttachmentConfig {
-        target: network.id.clone(),
-        ..Default::default()
-    };
+    let attachment = NetworkAttachmentConfig::with_target(network.id.clone());
     attached.task.as_mut().unwrap().networks = vec![attachment.clone()];
     let service = fixture.service(attached).await;
     refused(

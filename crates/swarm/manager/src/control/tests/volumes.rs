@@ -8,10 +8,7 @@ use super::*;
 fn spec(name: &str) -> VolumeSpec {
     VolumeSpec {
         annotations: named(name),
-        driver: Some(Driver {
-            name: "disks".to_owned(),
-            ..Default::default()
-        }),
+        driver: Some(Driver::named("disks")),
         access_mode: Some(VolumeAccessMode {
             access_type: Some(AccessType::Mount(MountVolume::default())),
             ..Default::default()

@@ -241,10 +241,7 @@ fn predefined(name: &str) -> Network {
         labels,
         ..Annotations::default()
     };
-    let driver = Driver {
-        name: name.to_owned(),
-        ..Driver::default()
-    };
+    let driver = Driver::named(name);
     let spec = NetworkSpec {
         annotations: Some(annotations),
         driver_config: Some(driver),

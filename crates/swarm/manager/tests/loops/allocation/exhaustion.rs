@@ -119,10 +119,8 @@ fn run(rng: &mut StdRng) {
             let mut service = attached(&name, rng.random_range(0..7), ids[0]);
             let task = service.spec.as_mut().unwrap().task.as_mut().unwrap();
             let more = ids[1..rng.random_range(1..=3)].iter();
-            task.networks.extend(more.map(|id| NetworkAttachmentConfig {
-                target: (*id).into(),
-                ..Default::default()
-            }));
+            task.networks
+                .extend(more.map(|id| NetworkAttachmentConfig::with_target(*id)));
             sim.write(|tx| tx.create_service(service));
         }
         sim.advance(Duration::from_secs(2));

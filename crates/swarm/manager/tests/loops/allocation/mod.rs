@@ -42,10 +42,7 @@ fn network(id: &str, subnet: &str) -> Network {
 fn attached(name: &str, replicas: u64, network: &str) -> Service {
     let mut service = service(name, "nginx", replicas);
     let task = service.spec.as_mut().unwrap().task.as_mut().unwrap();
-    task.networks = vec![NetworkAttachmentConfig {
-        target: network.into(),
-        ..Default::default()
-    }];
+    task.networks = vec![NetworkAttachmentConfig::with_target(network)];
     service
 }
 
@@ -156,10 +153,7 @@ fn a_full_network_says_so_and_goes_on_when_there_is_room() {
 fn node_local_networks_are_attached_without_addresses() {
     let mut sim = Sim::new(1);
     let mut host = network("host", "");
-    host.spec.as_mut().unwrap().driver_config = Some(Driver {
-        name: "host".into(),
-        ..Default::default()
-    });
+    host.spec.as_mut().unwrap().driver_config = Some(Driver::named("host"));
     sim.write(|tx| tx.create_network(host));
     sim.write(|tx| tx.create_service(attached("a", 1, "host")));
     sim.settle();

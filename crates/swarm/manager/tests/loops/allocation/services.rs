@@ -75,12 +75,7 @@ fn a_service_keeps_its_addresses_until_it_has_the_others() {
             .clone()
     };
     let before = vip(&sim);
-    let networks = |target: &str| {
-        vec![NetworkAttachmentConfig {
-            target: target.into(),
-            ..Default::default()
-        }]
-    };
+    let networks = |target: &str| vec![NetworkAttachmentConfig::with_target(target)];
     sim.update_service("a", |spec| {
         spec.task.get_or_insert_default().networks = networks("later");
     });

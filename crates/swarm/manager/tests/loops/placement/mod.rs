@@ -231,10 +231,7 @@ fn platforms_and_plugins_are_looked_at() {
         container.mounts = vec![Mount {
             r#type: mount::Type::Volume.into(),
             volume_options: Some(mount::VolumeOptions {
-                driver_config: Some(Driver {
-                    name: "nfs".into(),
-                    ..Default::default()
-                }),
+                driver_config: Some(Driver::named("nfs")),
                 ..Default::default()
             }),
             ..Default::default()

@@ -21,10 +21,7 @@ use crate::loops::sim::service;
 
 /// Attaches a task to the small network.
 pub fn on_back() -> Vec<NetworkAttachmentConfig> {
-    vec![NetworkAttachmentConfig {
-        target: "back".into(),
-        ..Default::default()
-    }]
+    vec![NetworkAttachmentConfig::with_target("back")]
 }
 
 impl Fixture {

@@ -41,10 +41,7 @@ fn volume(id: &str, group: &str, scope: Scope, sharing: Sharing) -> Volume {
         spec: Some(VolumeSpec {
             annotations: annotations(id),
             group: group.into(),
-            driver: Some(Driver {
-                name: "disks".into(),
-                ..Default::default()
-            }),
+            driver: Some(Driver::named("disks")),
             access_mode: Some(VolumeAccessMode {
                 scope: scope.into(),
                 sharing: sharing.into(),

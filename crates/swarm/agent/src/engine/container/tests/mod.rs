@@ -22,10 +22,7 @@ fn network(name: &str, driver: &str) -> NetworkAttachment {
     let network = Network {
         id: format!("id-of-{name}"),
         spec: Some(spec),
-        driver_state: Some(Driver {
-            name: driver.into(),
-            ..Default::default()
-        }),
+        driver_state: Some(Driver::named(driver)),
         ..Default::default()
     };
     NetworkAttachment {
@@ -103,10 +100,7 @@ fn task() -> Task {
                     swap_bytes: Some(50),
                     ..Default::default()
                 }),
-                log_driver: Some(Driver {
-                    name: "local".into(),
-                    ..Default::default()
-                }),
+                log_driver: Some(Driver::named("local")),
                 ..Default::default()
             }
             .into(),

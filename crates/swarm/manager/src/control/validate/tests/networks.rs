@@ -94,12 +94,7 @@ fn a_network_s_pool_holds_its_range_and_gateway() {
 
 #[test]
 fn drivers_that_do_not_go_together_are_refused() {
-    let driver = |name: &str| {
-        Some(Driver {
-            name: name.to_owned(),
-            ..Default::default()
-        })
-    };
+    let driver = |name: &str| Some(Driver::named(name));
     let check = |ingress: bool, of_network: &str, of_ipam: &str, expect: &str| {
         let ipam = IpamOptions {
             driver: driver(of_ipam),

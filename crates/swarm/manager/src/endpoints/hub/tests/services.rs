@@ -50,10 +50,7 @@ async fn a_round_robin_service_needs_no_address() {
         ports: vec![],
     });
     let target = "a".to_owned();
-    let networks = vec![NetworkAttachmentConfig {
-        target,
-        ..Default::default()
-    }];
+    let networks = vec![NetworkAttachmentConfig::with_target(target)];
     spec.task = Some(
         TaskSpec {
             networks,
