@@ -180,11 +180,7 @@ impl Bench {
             ..ListOptions::default()
         };
         for container in self.engine.list(&all).await.unwrap() {
-            let force = RemoveOptions {
-                force: true,
-                ..RemoveOptions::default()
-            };
-            self.engine.remove(&container.id, force).await.unwrap();
+            self.engine.remove(&container.id, forced()).await.unwrap();
         }
         self.engine.shutdown(false).await;
         let left =
@@ -220,5 +216,13 @@ pub fn on(network: &str) -> HostConfig {
     HostConfig {
         network_mode: network.to_owned(),
         ..HostConfig::default()
+    }
+}
+
+/// Removes a container even if it runs.
+pub fn forced() -> RemoveOptions {
+    RemoveOptions {
+        force: true,
+        ..RemoveOptions::default()
     }
 }

@@ -9,7 +9,7 @@ use skep_objects::ErrorKind;
 use skep_objects::api::container::{Config, HealthConfig, HostConfig, RestartPolicy};
 use skep_objects::api::exec::{ExecCreate, ExecStart};
 
-use crate::engine::bench::{Bench, command, none, shell};
+use crate::engine::bench::{Bench, command, forced, none, shell};
 use crate::engine::busybox::busybox;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -64,16 +64,7 @@ async fn stop_kill_restart_and_remove_do_as_docker_does() {
         ErrorKind::NotModified
     );
     engine.start(&id).await.unwrap();
-    engine
-        .remove(
-            &id,
-            RemoveOptions {
-                force: true,
-                ..RemoveOptions::default()
-            },
-        )
-        .await
-        .unwrap();
+    engine.remove(&id, forced()).await.unwrap();
     assert_eq!(
         engine.inspect(&id, false).await.unwrap_err().to_string(),
         format!("No such container: {id}")

@@ -6,12 +6,12 @@ use std::net::{Ipv4Addr, TcpStream};
 use std::process::Command;
 use std::time::Duration;
 
-use skep_engine::{CreateContainer, Phase, RemoveOptions};
+use skep_engine::{CreateContainer, Phase};
 use skep_objects::ErrorKind;
 use skep_objects::api::container::{Config, HostConfig, PortBinding, RestartPolicy};
 use skep_objects::api::network::{NetworkConnect, NetworkCreate, NetworkDisconnect};
 
-use crate::engine::bench::{Bench, on};
+use crate::engine::bench::{Bench, forced, on};
 use crate::engine::namespace::in_own_network;
 
 /// Serves a page on port 80.
@@ -77,17 +77,7 @@ async fn a_published_port_answers_and_is_taken_once() {
         error.contains("Bind for 127.0.0.1:8111 failed: port is already allocated"),
         "{error}"
     );
-    bench
-        .engine
-        .remove(
-            &id,
-            RemoveOptions {
-                force: true,
-                ..RemoveOptions::default()
-            },
-        )
-        .await
-        .unwrap();
+    bench.engine.remove(&id, forced()).await.unwrap();
     assert!(fetch(Ipv4Addr::LOCALHOST, 8111).is_err());
     bench.engine.start(&second).await.unwrap();
     bench.end().await;
@@ -199,17 +189,7 @@ async fn containers_of_a_network_find_each_other_by_name() {
         networks.remove("bridge").await.unwrap_err().kind(),
         ErrorKind::NotAllowed
     );
-    bench
-        .engine
-        .remove(
-            "web",
-            RemoveOptions {
-                force: true,
-                ..RemoveOptions::default()
-            },
-        )
-        .await
-        .unwrap();
+    bench.engine.remove("web", forced()).await.unwrap();
     networks.remove("hive").await.unwrap();
     bench.end().await;
 }

@@ -7,7 +7,7 @@ use skep_engine::{
 use skep_objects::api::container::Config;
 use skep_objects::swarmkit;
 
-use crate::engine::bench::Bench;
+use crate::engine::bench::{Bench, forced};
 use crate::engine::namespace::in_own_network;
 use crate::engine::network::SERVER;
 
@@ -106,17 +106,7 @@ async fn a_task_keeps_its_overlay_when_the_daemon_restarts() {
         1,
         "web.1 was taken up, web.2 has ended"
     );
-    bench
-        .engine
-        .remove(
-            "web.1",
-            RemoveOptions {
-                force: true,
-                ..RemoveOptions::default()
-            },
-        )
-        .await
-        .unwrap();
+    bench.engine.remove("web.1", forced()).await.unwrap();
     bench.engine.set_swarm(None).await.unwrap();
     bench.end().await;
 }
@@ -220,11 +210,7 @@ async fn a_tasks_secret_is_on_no_disk_and_its_mount_goes_with_it() {
         mounts.contains("\ntmpfs /run/secrets/key tmpfs "),
         "{mounts}"
     );
-    let force = RemoveOptions {
-        force: true,
-        ..RemoveOptions::default()
-    };
-    engine.remove(&id, force).await.unwrap();
+    engine.remove(&id, forced()).await.unwrap();
     assert!(!is_mounted(&files) && !files.exists());
     engine.set_swarm(None).await.unwrap();
     bench.end().await;

@@ -10,6 +10,7 @@ use serde_json::Value;
 use skep_testkit::database::{copy_in, status};
 use skep_testkit::{Host, Lab, LabSpec, eventually, get_in};
 
+pub use crate::command_line::checked::{docker, skep};
 use crate::released::{RECORDED_AT, RELEASES, same, tar};
 
 pub const PASSWORD: &str = "for the test";
@@ -26,14 +27,6 @@ pub const ANSWERS: [(&str, &str); 6] = [
 
 pub fn archive(release: &str) -> String {
     format!("{RELEASES}/{release}/features.tar.gz")
-}
-
-pub fn docker(host: &Host, line: &str) -> String {
-    host.docker(&line.split(' ').collect::<Vec<_>>()).ok()
-}
-
-pub fn skep(host: &Host, line: &str) -> String {
-    host.skep(&line.split(' ').collect::<Vec<_>>()).ok()
 }
 
 /// The flags of both daemons.

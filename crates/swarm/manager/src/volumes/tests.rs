@@ -116,16 +116,34 @@ fn what_is_to_be_deleted_is_detached_first() {
     assert_eq!(due(&volume), [VolumeCall::Create]);
 }
 
-#[tokio::test]
-async fn a_snapshot_is_taken_for_each_label_and_goes_with_it() {
+const SNAPSHOT_LABEL: &str = "skep.snapshot.monday";
+
+async fn store_with_snapshot_label() -> skep_store::Store {
     let store = skep_store::Store::in_memory();
     let mut volume = volume(Scope::MultiNode, &[]);
     volume.id = "v".to_owned();
     let annotations = volume.spec.get_or_insert_default();
     let annotations = annotations.annotations.get_or_insert_default();
-    let label = "skep.snapshot.monday".to_owned();
-    annotations.labels.insert(label.clone(), String::new());
+    let label = SNAPSHOT_LABEL.to_owned();
+    annotations.labels.insert(label, String::new());
     store.update(|tx| tx.create_volume(volume)).await.unwrap();
+    store
+}
+
+async fn remove_snapshot_label(store: &skep_store::Store) {
+    let unlabel = |tx: &mut skep_store::Tx| {
+        tx.edit_volume("v", |volume| {
+            let spec = volume.spec.get_or_insert_default();
+            let annotations = spec.annotations.get_or_insert_default();
+            annotations.labels.remove(SNAPSHOT_LABEL);
+        })
+    };
+    store.update(unlabel).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_snapshot_is_taken_for_each_label_and_goes_with_it() {
+    let store = store_with_snapshot_label().await;
     let calls = || due(store.view().volume("v").unwrap());
     let name = "monday".to_owned();
     assert_eq!(calls(), [VolumeCall::Snapshot(name.clone())]);
@@ -135,14 +153,7 @@ async fn a_snapshot_is_taken_for_each_label_and_goes_with_it() {
     };
     store.update(|tx| record(tx, "v", answer)).await.unwrap();
     assert_eq!(calls(), []);
-    let unlabel = |tx: &mut skep_store::Tx| {
-        tx.edit_volume("v", |volume| {
-            let spec = volume.spec.get_or_insert_default();
-            let annotations = spec.annotations.get_or_insert_default();
-            annotations.labels.remove(&label);
-        })
-    };
-    store.update(unlabel).await.unwrap();
+    remove_snapshot_label(&store).await;
     assert_eq!(calls(), [VolumeCall::DeleteSnapshot(name.clone())]);
     let answer = Answer::DeletedSnapshot { name };
     store.update(|tx| record(tx, "v", answer)).await.unwrap();
@@ -151,27 +162,13 @@ async fn a_snapshot_is_taken_for_each_label_and_goes_with_it() {
 
 #[tokio::test]
 async fn a_snapshot_without_an_answer_is_deleted_all_the_same() {
-    let store = skep_store::Store::in_memory();
-    let mut volume = volume(Scope::MultiNode, &[]);
-    volume.id = "v".to_owned();
-    let annotations = volume.spec.get_or_insert_default();
-    let annotations = annotations.annotations.get_or_insert_default();
-    let label = "skep.snapshot.monday".to_owned();
-    annotations.labels.insert(label.clone(), String::new());
-    store.update(|tx| tx.create_volume(volume)).await.unwrap();
+    let store = store_with_snapshot_label().await;
     let calls = || due(store.view().volume("v").unwrap());
     let take = VolumeCall::Snapshot("monday".to_owned());
     let is_wanted = store.update(|tx| begin(tx, "v", &take, None)).await;
     assert!(is_wanted.unwrap());
     assert_eq!(calls(), [take]);
-    let unlabel = |tx: &mut skep_store::Tx| {
-        tx.edit_volume("v", |volume| {
-            let spec = volume.spec.get_or_insert_default();
-            let annotations = spec.annotations.get_or_insert_default();
-            annotations.labels.remove(&label);
-        })
-    };
-    store.update(unlabel).await.unwrap();
+    remove_snapshot_label(&store).await;
     let delete = VolumeCall::DeleteSnapshot("monday".to_owned());
     assert_eq!(calls(), std::slice::from_ref(&delete));
     // The driver says that there is none.

@@ -20,16 +20,12 @@ async fn swarm() -> Store {
     store
 }
 
+fn root_ca(store: &Store) -> skep_objects::swarmkit::RootCa {
+    store.view().the_cluster().unwrap().root_ca.clone().unwrap()
+}
+
 fn tokens(store: &Store) -> skep_objects::swarmkit::JoinTokens {
-    let view = store.view();
-    view.the_cluster()
-        .unwrap()
-        .root_ca
-        .as_ref()
-        .unwrap()
-        .join_tokens
-        .clone()
-        .unwrap()
+    root_ca(store).join_tokens.unwrap()
 }
 
 fn stranger() -> Caller {
@@ -85,17 +81,7 @@ fn certificate(store: &Store, id: &str) -> NodeCertificate {
 }
 
 fn roots(store: &Store) -> RootBundle {
-    let view = store.view();
-    RootBundle::from_pem(
-        &view
-            .the_cluster()
-            .unwrap()
-            .root_ca
-            .as_ref()
-            .unwrap()
-            .ca_cert,
-    )
-    .unwrap()
+    RootBundle::from_pem(&root_ca(store).ca_cert).unwrap()
 }
 
 #[tokio::test]
