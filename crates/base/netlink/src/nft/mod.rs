@@ -18,8 +18,7 @@ mod typeof_data;
 mod watch;
 
 pub use chain::{Chain, Hook, Policy, Table};
-pub use dump::BaseChain;
-pub use dump::ExistingElement;
+pub use dump::{BaseChain, ExistingElement};
 pub use element::Element;
 pub use existing_rules::{Condition, ExistingRule, Verdict};
 pub use rule::{BackendOrder, End, Key, Rule};

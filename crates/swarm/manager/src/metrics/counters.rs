@@ -118,10 +118,8 @@ impl Counters {
             Event::Updated {
                 old: Object::Node(old),
                 new: Object::Node(new),
-            } => {
-                if is_down(new) && !is_down(old) {
-                    self.nodes_lost.inc();
-                }
+            } if is_down(new) && !is_down(old) => {
+                self.nodes_lost.inc();
             }
             _ => {}
         }
