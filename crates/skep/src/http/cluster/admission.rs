@@ -59,7 +59,7 @@ pub async fn admit(
     Ok(change)
 }
 
-/// What is accepted, as dockerd accepts it, and does nothing.
+/// A warning for a setting that dockerd also accepts and ignores.
 fn without_effect(spec: &proto::ServiceSpec) -> Option<String> {
     let resources = spec.task.as_ref()?.resources.as_ref()?;
     let limits = resources.limits.as_ref();
