@@ -16,7 +16,6 @@ use skep_objects::api::decode;
 use skep_objects::api::list::ToJson;
 use tokio::io::AsyncRead;
 
-use crate::daemon::Daemon;
 use crate::error::{ApiError, Result};
 use crate::query::Query;
 use crate::upload::Upload;
@@ -32,7 +31,7 @@ const MAX_JSON_BYTES: usize = 64 << 20;
 
 /// A request within a route. `A` has the parts of the daemon that the route may use.
 #[derive(Debug)]
-pub struct Call<A = Daemon> {
+pub struct Call<A> {
     pub api: Arc<A>,
     /// The client's version of the API.
     pub version: ApiVersion,

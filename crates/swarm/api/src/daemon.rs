@@ -11,10 +11,13 @@ use skep_node::SwarmNode;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
 
-use crate::call::{Call, Response};
+use crate::call::Response;
 use crate::control::Manager;
 use crate::error::{ApiError, Result};
 use crate::lookup::Search;
+
+/// A request, by default within the route of a feature.
+pub type Call<A = Daemon> = crate::call::Call<A>;
 
 /// What only the assembled program can provide.
 #[async_trait]

@@ -11,8 +11,7 @@ use skep_node::{Finding, SwarmNode};
 use skep_objects::swarmkit::{ClusterSpec, SecretSpec, Service, ServiceSpec};
 use skep_supervisor::Supervisor;
 
-use crate::call::Call;
-use crate::daemon::{Daemon, Program};
+use crate::daemon::{Call, Daemon, Program};
 use crate::error::Result;
 use crate::route::Route;
 

@@ -14,9 +14,9 @@ pub mod tunnel;
 pub mod upload;
 mod version;
 
-pub use call::{Call, Response};
+pub use call::Response;
 pub use control::Manager;
-pub use daemon::{Daemon, Program, Settings};
+pub use daemon::{Call, Daemon, Program, Settings};
 pub use error::{ApiError, Result};
 pub use feature::{ChangeKind, Feature, ServiceChange, Setup};
 pub use operation::Operation;

@@ -4,7 +4,8 @@ use futures::future::BoxFuture;
 use skep_objects::api::role::Role;
 use skep_objects::api::route::{AuditInput, RoutePolicy};
 
-use crate::call::{Call, Response};
+use crate::call::Response;
+use crate::daemon::Call;
 use crate::error::Result;
 
 /// Its second argument is what the route's `*` or `**` has matched.
