@@ -55,7 +55,8 @@ fn generated_file(dir: &Path, name: &str, path: &str) -> Result<GeneratedFile> {
     let mut text = std::fs::read_to_string(&source)
         .with_context(|| format!("read generated {}", source.display()))?;
     for (package, service, side) in UNUSED_STUBS {
-        if name.strip_suffix(".rs") == Some(package) {
+        // The messages of a package may be generated apart from its stubs.
+        if name.strip_suffix(".rs") == Some(package) && text.contains("tonic::") {
             text = without_stub(&text, service, side)
                 .with_context(|| format!("find the {side} of {service} in {name}"))?;
         }
