@@ -1,6 +1,6 @@
 //! The image of a service: the name that clients read back, and the digest that its tasks run.
 
-use crate::swarmkit::{ContainerSpec, ImageResolution, TaskSpec, task_spec::Runtime};
+use crate::swarmkit::{ContainerSpec, ImageResolution, ServiceSpec, TaskSpec, task_spec::Runtime};
 
 /// The header by which a client that creates or updates a service says where its image's digest is from: `true` for its
 /// own lookup, also one that failed, and `false` for the user.
@@ -38,6 +38,13 @@ impl ContainerSpec {
     #[must_use]
     pub fn image_digest(&self) -> Option<&str> {
         self.image.split_once('@').map(|(_, digest)| digest)
+    }
+}
+
+impl ServiceSpec {
+    #[must_use]
+    pub fn container_spec(&self) -> Option<&ContainerSpec> {
+        self.task.as_ref()?.container_spec()
     }
 }
 

@@ -17,6 +17,7 @@ mod dispatcher;
 mod endpoints;
 mod engines;
 mod founding;
+mod image_records;
 mod leader;
 mod leader_part;
 mod logbroker;
@@ -71,6 +72,7 @@ pub mod support {
     pub use crate::control_error::ControlError;
     pub use crate::endpoints::exposed_port;
     pub use crate::engines::Engines;
+    pub use crate::image_records::{HeldBackImages, KeptImages, hold_back_image, keep_images};
     pub use crate::leader_part::LeaderPart;
     pub use crate::named::{AuthPorts, is_routed_by_domain, labels, labels_of_swarm, readers};
     pub use crate::node_change::affects_tasks;

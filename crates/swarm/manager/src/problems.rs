@@ -14,6 +14,7 @@ use skep_store::{StoreObject as _, View};
 use crate::address_problems;
 use crate::data_location::data_move::DataMove;
 use crate::engines::Engines;
+use crate::image_records::{HeldBackImages, KeptImages};
 use crate::orchestrator::Hold;
 use crate::orchestrator::rebalance::RebalanceRequest;
 use crate::plugin_records::{Grant, Lease};
@@ -76,6 +77,8 @@ impl LeaderServices {
             Grant::unreadable(view),
             Lease::unreadable(view),
             Hold::unreadable(view),
+            HeldBackImages::unreadable(view),
+            KeptImages::unreadable(view),
             RebalanceRequest::unreadable(view),
             crate::volumes::restored::RestoredNodes::unreadable(view),
         ];

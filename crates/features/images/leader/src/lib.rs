@@ -12,16 +12,18 @@ pub mod tags;
 
 pub use service::ImagesLeader;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 use skep_manager::is_dockerd;
 use skep_manager::local_data::DataMove;
+use skep_manager::support::KeptImages;
 use skep_objects::skep_v1::{AdmitRequest, LastCopiesRequest, LastCopy, PartHolder};
 use skep_objects::swarmkit::{Node, node_status::State};
 use skep_store::Store;
-use skep_store::records::Record as _;
+use skep_store::records::{Record as _, UnreadableRecord};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
@@ -130,8 +132,15 @@ impl ImageParts {
 
     /// Those of a node's images that a service needs and no other node has. The node may remove the others, so that of
     /// several nodes that ask at the same time one keeps its copy.
-    fn last_copies(&self, node: &str, request: &LastCopiesRequest, now: Instant) -> Vec<LastCopy> {
+    fn last_copies(
+        &self,
+        node: &str,
+        request: &LastCopiesRequest,
+        now: Instant,
+    ) -> Result<Vec<LastCopy>, UnreadableRecord> {
         let view = self.store.view();
+        let records = KeptImages::all(&view).collect::<Result<Vec<_>, _>>()?;
+        let kept: BTreeSet<_> = records.into_iter().flat_map(|it| it.images).collect();
         // A rollback needs the image from before.
         let specs = view
             .services()
@@ -141,6 +150,10 @@ impl ImageParts {
                 let name = spec.annotations.as_ref()?.name.as_str();
                 Some((name, image_of(spec.task.as_ref()?)?))
             })
+            .chain(
+                kept.iter()
+                    .map(|(name, image)| (name.as_str(), image.as_str())),
+            )
             .collect();
         let mut holders = self.holders();
         let images = request.images.iter().filter_map(|image| {
@@ -161,7 +174,7 @@ impl ImageParts {
                 image: (*called).to_owned(),
             })
         });
-        images.collect()
+        Ok(images.collect())
     }
 }
 

@@ -94,6 +94,7 @@ impl images_server::Images for ImagesServer {
         // Copies that a new leader has not heard of would seem to be missing.
         images.heard_all().await;
         let images = images.last_copies(&node, &request.into_inner(), Instant::now());
+        let images = images.map_err(|it| Status::failed_precondition(it.to_string()))?;
         Ok(Response::new(LastCopiesResponse { images }))
     }
 }

@@ -2,7 +2,7 @@
 
 mod run;
 
-use skep_manager::support::{ControlError, Hold, update_service};
+use skep_manager::support::{ControlError, Hold, hold_back_image, update_service};
 use skep_objects::swarmkit::update_service_request::Rollback;
 use skep_objects::swarmkit::{Service, ServiceSpec, UpdateServiceRequest};
 use skep_objects::{PRE_DEPLOY_ENTRYPOINT_LABEL, PRE_DEPLOY_LABEL};
@@ -73,6 +73,7 @@ pub fn intercept(tx: &mut Tx, stored: &Service, request: &UpdateServiceRequest) 
         let mut trial = tx.dry_run();
         update_service(&mut trial, request.clone())?;
         schedules::on_change(&mut trial, &stored.id, Some(stored))?;
+        hold_back_image(tx, spec)?;
         run::start(tx, &stored.id, &mut state)?;
     } else if state.is_first {
         run::apply(tx, stored, spec)?;

@@ -28,6 +28,9 @@ pub fn update(tx: &mut Tx, request: UpdateServiceRequest) -> Answer<UpdateServic
     let mut service = Service::clone(&stored);
     if rollback {
         roll_back(&mut service, tx.now())?;
+        if let Some(undone) = &stored.spec {
+            crate::image_records::hold_back_image(tx, undone)?;
+        }
         replicated_volume::keep_grown_sizes(tx, service.spec.get_or_insert_default());
     } else if let Some(image) = unresolved_image(&spec) {
         show_as_paused(&mut service, image, tx.now());

@@ -275,6 +275,9 @@ fn fail(
         && !is_restart
         && !config.is_rollback
         && service.previous_spec.is_some();
+    if rolls_back && let Some(undone) = &service.spec {
+        crate::image_records::hold_back_image(pass.tx, undone)?;
+    }
     pass.tx.edit_service(&service.id, |service| {
         let started_at = service
             .update_status
