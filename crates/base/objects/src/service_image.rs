@@ -5,6 +5,8 @@ use crate::swarmkit::{ContainerSpec, ImageResolution, ServiceSpec, TaskSpec, tas
 /// The header by which a client that creates or updates a service says where its image's digest is from: `true` for its
 /// own lookup, also one that failed, and `false` for the user.
 pub const RESOLVE_IMAGE_HEADER: &str = "x-skep-resolve-image";
+/// The header and value with which an update keeps the service's image and digest, whatever else changes.
+pub const KEEP_IMAGE: (&str, &str) = (RESOLVE_IMAGE_HEADER, "keep");
 /// A service's image as its stack file has it.
 pub const STACK_IMAGE_LABEL: &str = "com.docker.stack.image";
 /// Part of the warning for an update whose image cannot be resolved. The command line looks for it.

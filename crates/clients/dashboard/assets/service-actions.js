@@ -26,12 +26,14 @@ export async function readService(id) {
  * Creates or updates a service. Credentials for the registry of its image go along.
  * @param {string} path @param {any} spec @param {boolean} [isNewImage]
  * @param {string} [typed] The image as the user wrote it, if `pinImage` has looked it up.
+ * @param {boolean} [keepsImage] Not even a newer build replaces the digest.
  */
-export async function sendService(path, spec, isNewImage = true, typed = "") {
+export async function sendService(path, spec, isNewImage = true, typed = "", keepsImage = false) {
   const body = new Blob([exactText(spec)], { type: "application/json" });
   const headers = {
     ...(isNewImage || typed ? registryHeaders(spec.TaskTemplate.ContainerSpec?.Image ?? "") : {}),
     ...(typed ? { "X-Skep-Resolve-Image": String(!typed.includes("@")) } : {}),
+    ...(keepsImage ? { "X-Skep-Resolve-Image": "keep" } : {}),
   };
   const answer = await (await request("POST", `/api${path}`, body, headers)).json();
   for (const warning of answer?.Warnings ?? []) notify(warning, "odd");
@@ -39,16 +41,20 @@ export async function sendService(path, spec, isNewImage = true, typed = "") {
 }
 
 /**
- * Changes the newest spec of a service. All that `change` does not touch stays as it is.
+ * Changes the newest spec of a service. All that `change` does not touch stays as it is, also the digest,
+ * except in a restart.
  * @param {any} service @param {(spec: any) => void} change @param {string} [more] @param {string} [typed]
  */
 export async function updateService(service, change, more = "", typed = "") {
   const now = await readService(service.ID);
   const image = now.Spec.TaskTemplate.ContainerSpec?.Image;
+  const restarts = now.Spec.TaskTemplate.ForceUpdate;
   change(now.Spec);
   // Without credentials, the managers keep those that they have.
   const isNewImage = now.Spec.TaskTemplate.ContainerSpec?.Image !== image;
-  await sendService(`/services/${service.ID}/update?version=${now.Version.Index}${more}`, now.Spec, isNewImage, typed);
+  const keepsImage = !isNewImage && !typed && now.Spec.TaskTemplate.ForceUpdate === restarts;
+  const path = `/services/${service.ID}/update?version=${now.Version.Index}${more}`;
+  await sendService(path, now.Spec, isNewImage, typed, keepsImage);
 }
 
 /**

@@ -116,7 +116,9 @@ pub(super) async fn changes(
                 if let Some(Some((pinned, _))) = digests.get(named)
                     && service["Spec"]["Labels"][IMAGE_LABEL] == named
                     && *pinned != runs
-                    && (always_resolves || replaces_tasks(&service["Spec"], spec, &ids))
+                    && (always_resolves
+                        || service["ImageDigest"].is_string()
+                            && replaces_tasks(&service["Spec"], spec, &ids))
                 {
                     found.push(format!("Image: {named} has a new digest"));
                     new_image = Some(pinned.clone());

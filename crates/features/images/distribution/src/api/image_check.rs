@@ -12,8 +12,6 @@ pub async fn check(call: &Call, id: &str) -> Result<Response> {
     let current = lookup::service(&call.api.manager()?, id).await?;
     let mut spec = current.spec.clone().unwrap_or_default();
     let task = spec.task.get_or_insert_default();
-    // Only an update that replaces the tasks resolves their name again.
-    task.force_update = task.force_update.wrapping_add(1);
     task.placement.get_or_insert_default().constraints =
         call.query.all("constraint").map(str::to_owned).collect();
     if let Some(container) = task.container_spec_mut() {
@@ -23,7 +21,7 @@ pub async fn check(call: &Call, id: &str) -> Result<Response> {
             container.pull_options = Some(PullOptions { registry_auth });
         }
     }
-    let mut warnings = pin::preview(call, &mut spec, current.spec.as_ref()).await;
+    let mut warnings = pin::preview(call, &mut spec, &current).await;
     warnings.extend(unresolved::keep_current_image(call, &mut spec, &current).await);
     call::ok(&ServiceUpdateResponse {
         warnings: Some(warnings),

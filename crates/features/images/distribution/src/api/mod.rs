@@ -1,6 +1,7 @@
 //! Registers the feature, with its routes and the resolution of a service's image.
 
 mod image_check;
+mod implicit;
 mod last_lookup;
 mod pin;
 mod registry;
@@ -54,7 +55,7 @@ impl Feature for ImagesFeature {
             ChangeKind::Rollback => {}
             ChangeKind::DryRun => keep_hidden_fields(spec, current_spec),
             ChangeKind::Apply => {
-                let mut warnings = pin::pin(call, spec, current_spec).await;
+                let mut warnings = pin::pin(call, spec, current).await;
                 if let Some(current) = current {
                     warnings.extend(unresolved::keep_current_image(call, spec, current).await);
                 }

@@ -1,16 +1,17 @@
 //! Decides which image the tasks of a new service version run.
 //!
 //! The stored `image` has the digest, so that all nodes run the same. `image_resolution` has the name that the client sent
-//! and reads back. The name is resolved again whenever an update replaces the tasks, or the client asks for it.
+//! and reads back. The name is resolved again if the client asks for it, and else as far as [`AllowedImage`] permits.
 
 use std::time::Duration;
 
 use skep_api::{ApiVersion, Call};
 use skep_image::{ImageError, Progress, PullOptions, RegistryAuth};
 use skep_objects::reference::{Reference, is_digest, is_hex_id};
-use skep_objects::service_image::STACK_IMAGE_LABEL;
-use skep_objects::swarmkit::{ContainerSpec, ImageResolution, ServiceSpec};
+use skep_objects::service_image::{KEEP_IMAGE, STACK_IMAGE_LABEL};
+use skep_objects::swarmkit::{ContainerSpec, ImageResolution, Service, ServiceSpec};
 
+use super::implicit::{AllowedImage, held_back};
 use super::last_lookup;
 use super::resolve::{self, Resolved};
 
@@ -29,35 +30,29 @@ struct Wanted {
     /// The client has looked it up, without a result.
     has_failed: bool,
     has_digest: bool,
+    allowed: AllowedImage,
 }
 
 /// Sets the image of a spec that is about to be stored. Returns the warnings for the client.
-pub async fn pin(
-    call: &Call,
-    spec: &mut ServiceSpec,
-    current: Option<&ServiceSpec>,
-) -> Vec<String> {
-    set_image(call, spec, current, true).await
+pub async fn pin(call: &Call, spec: &mut ServiceSpec, current: Option<&Service>) -> Vec<String> {
+    let old = current.and_then(|it| it.spec.as_ref());
+    let allowed = old.map_or(AllowedImage::Any, |it| AllowedImage::in_update(it, spec));
+    set_image(call, spec, current, allowed, true).await
 }
 
-/// The same for a dry run, which copies no image.
-pub async fn preview(
-    call: &Call,
-    spec: &mut ServiceSpec,
-    current: Option<&ServiceSpec>,
-) -> Vec<String> {
-    set_image(call, spec, current, false).await
+/// The same for the dry run of a deployment, which copies no image.
+pub async fn preview(call: &Call, spec: &mut ServiceSpec, current: &Service) -> Vec<String> {
+    set_image(call, spec, Some(current), AllowedImage::Any, false).await
 }
 
 async fn set_image(
     call: &Call,
     spec: &mut ServiceSpec,
-    current: Option<&ServiceSpec>,
+    current: Option<&Service>,
+    allowed: AllowedImage,
     copies: bool,
 ) -> Vec<String> {
-    let keeps_tasks =
-        current.is_some_and(|it| what_replaces_tasks(it) == what_replaces_tasks(spec));
-    let old_task = current.and_then(|it| it.task.as_ref());
+    let old_task = current.and_then(|it| it.spec.as_ref()?.task.as_ref());
     let old = old_task.and_then(|it| it.container_spec());
     let in_stack_file = spec
         .annotations
@@ -69,7 +64,7 @@ async fn set_image(
     let Some(new) = task.container_spec_mut() else {
         return Vec::new();
     };
-    let Some(wanted) = wanted(call, new, old, keeps_tasks, in_stack_file) else {
+    let Some(wanted) = wanted(call, new, old, allowed, in_stack_file) else {
         return Vec::new();
     };
     let auth = credentials(call, new);
@@ -81,30 +76,25 @@ async fn set_image(
         // The client has given up on the registry, and no older image can run by mistake.
         return Vec::new();
     }
-    let found = match (
-        resolve::resolve(
-            &call.api,
-            &wanted.name,
-            &auth,
-            call.version < LOOKS_UP_ITSELF,
-        )
-        .await,
-        &wanted.looked_up,
-    ) {
-        (Ok(found), None) => found,
-        (Ok(found), Some(digest)) if found.digest == *digest || found.is_confirmed => found,
-        // The client's lookup may have had credentials that the service does not get.
-        (_, Some(digest)) => Resolved {
-            digest: digest.clone(),
-            is_from_registry: true,
-            ..Resolved::default()
-        },
-        (Err(error), None) => match unresolved(call, &wanted.name, old, &error) {
-            Some(kept) => kept,
-            None if call.version < LOOKS_UP_ITSELF => return vec![warning(&new.image)],
-            None => return Vec::new(),
-        },
+    let found = look_up(call, &wanted, &auth).await;
+    let found = match found.map_or_else(|it| unresolved(call, &wanted.name, old, &it), Some) {
+        Some(found) => found,
+        None if call.version < LOOKS_UP_ITSELF => return vec![warning(&new.image)],
+        None => return Vec::new(),
     };
+    if let (Some(service), Some(old)) = (current, old)
+        && wanted.allowed != AllowedImage::Any
+        && old.image_digest() != Some(&found.digest)
+    {
+        if wanted.allowed == AllowedImage::NewestBuild && found.is_from_registry {
+            keep(new, old);
+            return Vec::new();
+        }
+        if let Some(why) = held_back(call, &service.id, &found.digest).await {
+            keep(new, old);
+            return vec![format!("the service keeps {}, because {why}", old.image)];
+        }
+    }
     let mut warnings = Vec::from_iter(found.warning.clone());
     if new.image_digest().is_some_and(|sent| sent != found.digest) {
         warnings.push(format!(
@@ -130,14 +120,43 @@ async fn set_image(
     warnings
 }
 
+async fn look_up(
+    call: &Call,
+    wanted: &Wanted,
+    auth: &RegistryAuth,
+) -> Result<Resolved, ImageError> {
+    let is_required = call.version < LOOKS_UP_ITSELF;
+    let found = resolve::resolve(&call.api, &wanted.name, auth, is_required).await;
+    match (found, &wanted.looked_up) {
+        (found, None) => found,
+        (Ok(found), Some(digest)) if found.digest == *digest || found.is_confirmed => Ok(found),
+        // The client's lookup may have had credentials that the service does not get.
+        (_, Some(digest)) => Ok(Resolved {
+            digest: digest.clone(),
+            is_from_registry: true,
+            ..Resolved::default()
+        }),
+    }
+}
+
+/// Returns the image that the client has sent.
+fn keep(new: &mut ContainerSpec, old: &ContainerSpec) -> String {
+    new.image_resolution.clone_from(&old.image_resolution);
+    std::mem::replace(&mut new.image, old.image.clone())
+}
+
 /// The name to resolve. If there is none, `new` is ready to be stored.
 fn wanted(
     call: &Call,
     new: &mut ContainerSpec,
     old: Option<&ContainerSpec>,
-    keeps_tasks: bool,
+    allowed: AllowedImage,
     in_stack_file: Option<&String>,
 ) -> Option<Wanted> {
+    if let Some(old) = old.filter(|_| call.header(KEEP_IMAGE.0) == KEEP_IMAGE.1) {
+        keep(new, old);
+        return None;
+    }
     if is_hex_id(&new.image) || is_digest(&new.image) {
         return None;
     }
@@ -149,10 +168,9 @@ fn wanted(
     let is_read_back = |old: &&ContainerSpec| {
         Reference::parse(old.shown_image()).is_ok_and(|it| it.or_latest() == sent)
     };
-    match old.filter(is_read_back).filter(|_| by_name.is_none()) {
-        Some(old) if keeps_tasks || has_digest && old.resolved().is_none() => {
-            let written = std::mem::replace(&mut new.image, old.image.clone());
-            new.image_resolution.clone_from(&old.image_resolution);
+    let allowed = match old.filter(is_read_back).filter(|_| by_name.is_none()) {
+        Some(old) if allowed == AllowedImage::Current || has_digest && old.resolved().is_none() => {
+            let written = keep(new, old);
             if let Some(resolution) = new.image_resolution.as_mut().filter(|_| !has_digest) {
                 resolution.name = written;
             }
@@ -166,8 +184,9 @@ fn wanted(
                 .then(ImageResolution::default);
             return None;
         }
-        _ => {}
-    }
+        Some(_) => allowed,
+        None => AllowedImage::Any,
+    };
     let written = new.image.split('@').next()?.to_owned();
     Some(Wanted {
         name: Reference::parse(&written).ok()?.or_latest(),
@@ -178,23 +197,8 @@ fn wanted(
             .map(str::to_owned),
         has_failed: by_name.is_some() && !has_digest,
         has_digest,
+        allowed,
     })
-}
-
-/// The parts of a spec, besides its image, of which any change replaces the tasks.
-fn what_replaces_tasks(spec: &ServiceSpec) -> impl PartialEq + use<> {
-    let mut spec = spec.clone();
-    // docker-py sends them back when it scales. That is no request for a new image.
-    skep_manager::insert_defaults(&mut spec);
-    let mut task = spec.task.unwrap_or_default();
-    let placement = task.placement.get_or_insert_default();
-    placement.constraints.clear();
-    placement.platforms.clear();
-    if let Some(container) = task.container_spec_mut() {
-        container.image.clear();
-        (container.image_resolution, container.pull_options) = (None, None);
-    }
-    (task, spec.endpoint)
 }
 
 fn has_digest_for(container: &ContainerSpec, name: &Reference) -> bool {

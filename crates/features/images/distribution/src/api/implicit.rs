@@ -1,0 +1,127 @@
+//! Which digest an implicit update may give a service. Such an update sends back the image that the client has read.
+
+use skep_api::{Call, Result};
+use skep_manager::RecordClient;
+use skep_manager::support::HeldBackImages;
+use skep_objects::jobs::CRONJOB_ENABLE;
+use skep_objects::swarmkit::{ContainerSpec, ServiceSpec, service_spec::Mode};
+use skep_objects::{SCHEDULE_LABEL, go_bool};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum AllowedImage {
+    Current,
+    /// The name's newest build, unless that is held back or a registry has the name.
+    NewestBuild,
+    /// What the name resolves to, unless that is held back.
+    Newest,
+    /// What the name resolves to.
+    Any,
+}
+
+impl AllowedImage {
+    pub fn in_update(old: &ServiceSpec, new: &ServiceSpec) -> Self {
+        let counter = |spec: &ServiceSpec| spec.task.as_ref().map_or(0, |it| it.force_update);
+        // A client that omits the counter resets it.
+        let is_forced = counter(new) != counter(old) && counter(new) != 0;
+        let resolved = old.container_spec().and_then(ContainerSpec::resolved);
+        match is_forced {
+            // This is how a client runs a schedule now.
+            true if is_scheduled_job(new) => Self::Current,
+            true => Self::Newest,
+            false if resolved.is_some_and(|it| it.is_from_registry) => Self::Current,
+            false if what_replaces_tasks(old) == what_replaces_tasks(new) => Self::Current,
+            false => Self::NewestBuild,
+        }
+    }
+}
+
+/// Why a service must not get this digest by an implicit update.
+pub async fn held_back(call: &Call, service_id: &str, digest: &str) -> Option<String> {
+    match held_back_digests(call, service_id).await {
+        Ok(held) => held.iter().any(|it| it == digest).then(|| {
+            format!("{digest} was rolled back, held back or replaced: use `stack deploy` or `--image` to deploy it")
+        }),
+        Err(error) => Some(format!("{digest} may have been rolled back: {}", error.message)),
+    }
+}
+
+/// Asks the leader, because this manager's store may not have the latest rollback yet.
+async fn held_back_digests(call: &Call, service_id: &str) -> Result<Vec<String>> {
+    let records = RecordClient::<HeldBackImages>::new(call.api.swarm.control()?);
+    let held = records
+        .get(&HeldBackImages::record_name(service_id))
+        .await?;
+    Ok(held.unwrap_or_default().digests)
+}
+
+fn is_scheduled_job(spec: &ServiceSpec) -> bool {
+    let label = |name: &str| spec.annotations.as_ref()?.labels.get(name);
+    matches!(spec.mode, Some(Mode::ReplicatedJob(_) | Mode::GlobalJob(_)))
+        && (label(SCHEDULE_LABEL).is_some_and(|it| !it.is_empty())
+            || label(CRONJOB_ENABLE).is_some_and(|it| go_bool::parse(it) == Some(true)))
+}
+
+/// The parts of a spec, besides its image, of which any change replaces the tasks.
+fn what_replaces_tasks(spec: &ServiceSpec) -> impl PartialEq + use<> {
+    let mut spec = spec.clone();
+    // docker-py sends them back when it scales. That is no request for a new image.
+    skep_manager::insert_defaults(&mut spec);
+    let mut task = spec.task.unwrap_or_default();
+    let placement = task.placement.get_or_insert_default();
+    placement.constraints.clear();
+    placement.platforms.clear();
+    if let Some(container) = task.container_spec_mut() {
+        container.image.clear();
+        (container.image_resolution, container.pull_options) = (None, None);
+    }
+    (task, spec.endpoint)
+}
+
+#[cfg(test)]
+mod tests {
+    use skep_objects::swarmkit::{ImageResolution, ReplicatedJob, task_spec::Runtime};
+
+    use super::AllowedImage::{Current, Newest, NewestBuild};
+    use super::*;
+
+    fn spec(is_from_registry: bool, user: &str, force_update: u64) -> ServiceSpec {
+        let mut spec = ServiceSpec::default();
+        let task = spec.task.get_or_insert_default();
+        task.force_update = force_update;
+        task.runtime = Some(Runtime::Container(ContainerSpec {
+            user: user.to_owned(),
+            image_resolution: Some(ImageResolution {
+                name: "app".to_owned(),
+                is_from_registry,
+                ..ImageResolution::default()
+            }),
+            ..ContainerSpec::default()
+        }));
+        spec
+    }
+
+    #[test]
+    fn only_a_forced_update_changes_a_registrys_digest() {
+        for (is_from_registry, user, counter, expected) in [
+            (true, "b", 1, Current),
+            (true, "b", 0, Current),
+            (true, "a", 2, Newest),
+            (false, "a", 1, Current),
+            (false, "b", 1, NewestBuild),
+            (false, "a", 2, Newest),
+        ] {
+            let (old, new) = (spec(is_from_registry, "a", 1), spec(false, user, counter));
+            assert_eq!(AllowedImage::in_update(&old, &new), expected);
+        }
+    }
+
+    #[test]
+    fn a_manual_run_of_a_schedule_keeps_its_image() {
+        let (old, mut new) = (spec(false, "a", 0), spec(false, "a", 1));
+        let labels = &mut new.annotations.get_or_insert_default().labels;
+        labels.insert(SCHEDULE_LABEL.to_owned(), "@daily".to_owned());
+        assert_eq!(AllowedImage::in_update(&old, &new), Newest);
+        new.mode = Some(Mode::ReplicatedJob(ReplicatedJob::default()));
+        assert_eq!(AllowedImage::in_update(&old, &new), Current);
+    }
+}
