@@ -7,6 +7,9 @@ use crate::swarmkit::{ContainerSpec, ImageResolution, ServiceSpec, TaskSpec, tas
 pub const RESOLVE_IMAGE_HEADER: &str = "x-skep-resolve-image";
 /// The header and value with which an update keeps the service's image and digest, whatever else changes.
 pub const KEEP_IMAGE: (&str, &str) = (RESOLVE_IMAGE_HEADER, "keep");
+/// The header and value with which a name means the image that this manager has just built, whatever a registry has. A client
+/// sends it to `/distribution`, and then with the spec that has the digest from there.
+pub const BUILT_IMAGE: (&str, &str) = ("x-skep-built-image", "true");
 /// A service's image as its stack file has it.
 pub const STACK_IMAGE_LABEL: &str = "com.docker.stack.image";
 /// Part of the warning for an update whose image cannot be resolved. The command line looks for it.

@@ -11,7 +11,8 @@ use skep_objects::explain;
 use crate::responses;
 
 /// The headers that the engine needs. Cookies and origins stay with the dashboard.
-const FORWARDED_HEADERS: [&str; 5] = [
+const FORWARDED_HEADERS: [&str; 6] = [
+    skep_objects::service_image::BUILT_IMAGE.0,
     skep_objects::service_image::RESOLVE_IMAGE_HEADER,
     "content-type",
     "accept",

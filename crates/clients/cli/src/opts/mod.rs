@@ -28,6 +28,7 @@ pub use network::{NetworkAttachment, endpoint_settings, network_attachment};
 pub use platform::{platform, platform_json};
 pub use port::{port_spec, ports};
 pub use resolve::{
-    pinned_image, pull_auth_header, registry_auth, service_auth_header, service_headers,
+    pinned_build, pinned_image, pull_auth_header, registry_auth, service_auth_header,
+    service_headers,
 };
 pub use ulimit::ulimit;

@@ -5,6 +5,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 use skep_client::{Client, escape};
 use skep_objects::reference::Reference;
+use skep_objects::service_image::BUILT_IMAGE;
 use tokio::sync::mpsc::unbounded_channel;
 
 use crate::context::Context;
@@ -77,6 +78,24 @@ pub async fn pinned_image(
     image: &str,
     auth: &str,
 ) -> Option<(String, Vec<Value>)> {
+    look_up(context, image, auth, None).await
+}
+
+/// The same for an image that the manager has just built. dockerd and earlier releases ask the registry.
+pub async fn pinned_build(
+    context: &Context,
+    image: &str,
+    auth: &str,
+) -> Option<(String, Vec<Value>)> {
+    look_up(context, image, auth, Some(BUILT_IMAGE)).await
+}
+
+async fn look_up(
+    context: &Context,
+    image: &str,
+    auth: &str,
+    header: Option<(&str, &str)>,
+) -> Option<(String, Vec<Value>)> {
     let reference = Reference::parse(image).ok()?.or_latest();
     if reference.digest().is_some() {
         return Some((reference.familiar(), Vec::new()));
@@ -87,14 +106,13 @@ pub async fn pinned_image(
             .replace("%2F", "/")
             .replace("%3A", ":")
     );
-    let headers: &[(&str, &str)] = if auth.is_empty() {
-        &[]
-    } else {
-        &[("x-registry-auth", auth)]
-    };
+    let mut headers = Vec::from_iter(header);
+    if !auth.is_empty() {
+        headers.push(("x-registry-auth", auth));
+    }
     let answer = context
         .client
-        .json_with(http::Method::GET, &path, None, headers)
+        .json_with(http::Method::GET, &path, None, &headers)
         .await
         .ok()?;
     let digest = answer["Descriptor"]["digest"].as_str()?;

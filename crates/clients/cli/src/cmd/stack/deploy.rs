@@ -15,11 +15,12 @@ use super::{
 };
 use crate::cmd::label_warnings;
 use crate::cmd::objects::text;
-use crate::cmd::service::{Rollback, not_updated, wait};
+use crate::cmd::service::{Rollback, not_updated, tagged, wait};
 use crate::compose::{Build, Dialect, LoadOptions, Project, Stack, convert};
 use crate::context::Context;
 use crate::error::CliError;
 use crate::grammar::Matches;
+use crate::opts::{pinned_build, service_auth_header};
 use crate::program;
 
 pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
@@ -59,7 +60,7 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
     for spec in &stack.services {
         crate::cmd::manager_support::check_service(context, spec).await?;
     }
-    build_images(context, &loaded.builds, is_dry, quiet).await?;
+    let built = build_images(context, &loaded.builds, matches).await?;
     if is_dry {
         label_warnings::check_services(&stack)?;
         label_warnings::of_stack(&stack)
@@ -77,6 +78,7 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
     }
     let options = DeployOptions {
         resolve,
+        built,
         running: loaded.builds.is_empty().then_some(running),
         registry_timeout: None,
         with_auth: matches.flag("with-registry-auth"),
@@ -94,9 +96,10 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
 async fn build_images(
     context: &Context,
     builds: &[Build],
-    is_dry: bool,
-    quiet: bool,
-) -> Result<(), CliError> {
+    matches: &Matches,
+) -> Result<Digests, CliError> {
+    let (is_dry, quiet) = (matches.flag("dry-run"), matches.flag("quiet"));
+    let mut built = Digests::new();
     for build in builds {
         context.report(&format!(
             "{} image {}",
@@ -105,9 +108,13 @@ async fn build_images(
         ));
         if !is_dry {
             crate::cmd::build::with_arguments(context, &build.arguments, quiet).await?;
+            let auth =
+                service_auth_header(context, &build.image, matches.flag("with-registry-auth"))?;
+            let pinned = pinned_build(context, &build.image, &auth).await;
+            built.insert(tagged(&build.image), pinned);
         }
     }
-    Ok(())
+    Ok(built)
 }
 
 /// Adds the labels that only the Compose Specification gives to services. Returns warnings.
@@ -127,6 +134,7 @@ pub(super) const SERVICES_TIMEOUT: Duration = Duration::from_secs(300);
 
 pub(super) struct DeployOptions {
     pub(super) resolve: ImageResolution,
+    pub(super) built: Digests,
     /// The stack's services, if they have just been listed.
     pub(super) running: Option<Vec<Value>>,
     /// Has all registries asked at once, for so long. Otherwise each is asked when its service's turn comes.
@@ -158,6 +166,7 @@ pub(super) async fn deploy(
         context,
         resolve: options.resolve,
         digests,
+        built: &options.built,
         with_auth: options.with_auth,
         quiet: options.quiet,
         timeout: options.timeout,

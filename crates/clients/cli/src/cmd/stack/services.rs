@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use skep_objects::service_image::BUILT_IMAGE;
 
 use super::digests::Digests;
 use super::{dependencies, files};
@@ -41,6 +42,8 @@ pub(super) struct Deployment<'a> {
     pub resolve: ImageResolution,
     /// Filled if all registries were asked at once. Without an answer here, each is asked in turn.
     pub digests: Digests,
+    /// The images that `--build` has just built, by their names with tags.
+    pub built: &'a Digests,
     pub with_auth: bool,
     pub quiet: bool,
     /// How long to wait until a service that others depend on is ready.
@@ -118,7 +121,7 @@ impl Deployment<'_> {
     }
 
     async fn create(&self, mut spec: Value, image: &str, auth: &str) -> Result<String, CliError> {
-        if self.resolve == ImageResolution::Never {
+        if self.resolve == ImageResolution::Never && !self.is_built(image) {
             put_image(&mut spec, &tagged(image));
         } else {
             // As with Docker, there is no warning if the registry does not answer.
@@ -150,6 +153,7 @@ impl Deployment<'_> {
             .unwrap_or_default();
         let is_changed = was != image;
         let looks_up = self.resolve == ImageResolution::Always
+            || self.is_built(image)
             || (self.resolve == ImageResolution::Changed && is_changed);
         let mut warning = None;
         if looks_up {
@@ -176,7 +180,7 @@ impl Deployment<'_> {
 
     /// Sets the image with its digest. Returns false if the registry did not answer.
     async fn pin(&self, spec: &mut Value, image: &str, auth: &str) -> bool {
-        let answer = match self.digests.get(image) {
+        let answer = match self.built.get(&tagged(image)).or(self.digests.get(image)) {
             Some(known) => known.clone(),
             None => pinned_image(self.context, image, auth).await,
         };
@@ -198,11 +202,18 @@ impl Deployment<'_> {
         image: &str,
         looked_up: bool,
     ) -> Vec<(&'static str, &'a str)> {
-        service_headers(
+        let is_built = self.is_built(image);
+        let mut headers = service_headers(
             self.with_auth.then_some(stored_auth(auth)),
             Some(image),
-            looked_up,
-        )
+            looked_up || is_built,
+        );
+        headers.extend(is_built.then_some(BUILT_IMAGE));
+        headers
+    }
+
+    fn is_built(&self, image: &str) -> bool {
+        self.built.contains_key(&tagged(image))
     }
 
     fn print_warnings(&self, answer: &Value, unpinned: Option<String>) {

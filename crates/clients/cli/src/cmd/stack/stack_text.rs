@@ -157,6 +157,7 @@ impl StackText {
         warnings.iter().for_each(|warning| context.warn(warning));
         let options = DeployOptions {
             resolve: ImageResolution::Always,
+            built: super::digests::Digests::new(),
             running: None,
             registry_timeout: Some(SERVICES_TIMEOUT),
             with_auth: self.is_authors_process(),

@@ -125,6 +125,9 @@ async fn look_up(
     wanted: &Wanted,
     auth: &RegistryAuth,
 ) -> Result<Resolved, ImageError> {
+    if resolve::is_for_build(call) {
+        return resolve::built(&call.api, &wanted.name, wanted.looked_up.as_deref()).await;
+    }
     let is_required = call.version < LOOKS_UP_ITSELF;
     let found = resolve::resolve(&call.api, &wanted.name, auth, is_required).await;
     match (found, &wanted.looked_up) {
@@ -304,6 +307,12 @@ async fn as_dockerd(
     wanted: &Wanted,
     auth: &RegistryAuth,
 ) -> Vec<String> {
+    if resolve::is_for_build(call) {
+        let name = &wanted.written;
+        return vec![format!(
+            "the swarm has dockerd nodes, so tasks may not run this build of {name}: push it, and deploy again"
+        )];
+    }
     if call.version < LOOKS_UP_ITSELF && !wanted.has_digest {
         match call
             .api

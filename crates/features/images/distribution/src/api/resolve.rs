@@ -6,6 +6,7 @@ use std::time::SystemTime;
 use skep_api::{Call, Daemon};
 use skep_image::{Distribution, ImageError, RegistryAuth, SwarmTag};
 use skep_objects::reference::{DEFAULT_DOMAIN, Reference};
+use skep_objects::service_image::BUILT_IMAGE;
 use skep_objects::swarmkit::{Node, NodeRole, Service};
 use skep_objects::timestamp::{timestamp, unix_nanos};
 
@@ -74,6 +75,29 @@ pub async fn resolve(
     Ok(found)
 }
 
+pub fn is_for_build(call: &Call) -> bool {
+    call.header(BUILT_IMAGE.0) == BUILT_IMAGE.1
+}
+
+/// What the client has built on this manager. The digest of its lookup wins, because another build may have moved the tag.
+pub async fn built(
+    api: &Daemon,
+    name: &Reference,
+    looked_up: Option<&str>,
+) -> Result<Resolved, ImageError> {
+    let tag = api.images().local_tag(name);
+    let digest = match (looked_up, &tag) {
+        (Some(digest), _) => digest.to_owned(),
+        (None, Some(tag)) => api.images().digest_of_tag(name, tag).await?,
+        (None, None) => return Err(ImageError::NotFound(name.familiar())),
+    };
+    Ok(Resolved {
+        digest,
+        tag_nanos: tag.map_or(0, |it| it.info.unix_nanos),
+        ..Resolved::default()
+    })
+}
+
 /// The answer of `/distribution`.
 pub async fn describe(call: &Call, name: &Reference) -> Result<Distribution, ImageError> {
     let (images, auth) = (
@@ -91,6 +115,7 @@ pub async fn describe(call: &Call, name: &Reference) -> Result<Distribution, Ima
     let auth = stored.flatten().unwrap_or(auth);
     let (digest, is_in_swarm) = match name.digest() {
         Some(digest) => (digest.to_owned(), images.resolve(&name.to_string()).is_ok()),
+        None if is_for_build(call) => (built(&call.api, &name, None).await?.digest, true),
         None => {
             let found = resolve(&call.api, &name, &auth, true).await?;
             (found.digest, !found.is_confirmed)
