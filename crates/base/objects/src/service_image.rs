@@ -14,6 +14,8 @@ pub const BUILT_IMAGE: (&str, &str) = ("x-skep-built-image", "true");
 pub const STACK_IMAGE_LABEL: &str = "com.docker.stack.image";
 /// Part of the warning for an update whose image cannot be resolved. The command line looks for it.
 pub const NOT_APPLIED: &str = "the update is not applied";
+/// How the warning begins that an update or a rollback gives the service another digest.
+pub const IMAGE_CHANGES: &str = "the image changes from";
 
 const SHORT_ID_LENGTH: usize = 12;
 

@@ -4,6 +4,7 @@
 mod dialects;
 mod exit_codes;
 mod extras;
+mod image_changes;
 mod image_names;
 mod redeploy;
 mod unresolved_images;

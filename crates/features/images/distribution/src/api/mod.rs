@@ -14,8 +14,10 @@ use skep_api::{
 };
 use skep_async_trait::async_trait;
 use skep_objects::api::system::{Descriptor, DistributionInspect, OciPlatform};
+use skep_objects::jobs::UpdateKind;
 use skep_objects::reference::Reference;
-use skep_objects::swarmkit::ServiceSpec;
+use skep_objects::service_image::IMAGE_CHANGES;
+use skep_objects::swarmkit::{Service, ServiceSpec, UpdateStatus};
 
 pub use self::last_lookup::LastLookup;
 
@@ -52,18 +54,44 @@ impl Feature for ImagesFeature {
         let (spec, current) = (&mut change.spec, change.current.as_ref());
         let current_spec = current.and_then(|it| it.spec.as_ref());
         match change.kind {
-            ChangeKind::Rollback => {}
+            ChangeKind::Rollback => {
+                let restored = current.and_then(restored_spec);
+                change
+                    .warnings
+                    .extend(digest_change(current_spec, restored));
+            }
             ChangeKind::DryRun => keep_hidden_fields(spec, current_spec),
             ChangeKind::Apply => {
                 let mut warnings = pin::pin(call, spec, current).await;
                 if let Some(current) = current {
                     warnings.extend(unresolved::keep_current_image(call, spec, current).await);
                 }
+                warnings.extend(digest_change(current_spec, Some(&*spec)));
                 change.warnings.splice(..0, warnings);
             }
         }
         Ok(())
     }
+}
+
+/// The spec that a rollback restores. That of an update which was not applied restores none.
+fn restored_spec(service: &Service) -> Option<&ServiceSpec> {
+    let is_unapplied = matches!(
+        service.update_status.as_ref().map(UpdateStatus::kind),
+        Some(UpdateKind::HookRunning | UpdateKind::HookFailed | UpdateKind::UnresolvedImage)
+    );
+    service.previous_spec.as_ref().filter(|_| !is_unapplied)
+}
+
+/// It is a warning, so that Docker's clients print it too.
+fn digest_change(old: Option<&ServiceSpec>, new: Option<&ServiceSpec>) -> Option<String> {
+    let (old, new) = (old?.container_spec()?, new?.container_spec()?);
+    let has_failed = new
+        .image_resolution
+        .as_ref()
+        .is_some_and(|it| it.has_failed);
+    (!has_failed && old.image_digest() != new.image_digest())
+        .then(|| format!("{IMAGE_CHANGES} {} to {}", old.image, new.image))
 }
 
 /// Clients cannot send back the credentials or the digest of an unchanged image. An update keeps both.

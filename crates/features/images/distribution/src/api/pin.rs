@@ -96,7 +96,11 @@ async fn set_image(
         }
     }
     let mut warnings = Vec::from_iter(found.warning.clone());
-    if new.image_digest().is_some_and(|sent| sent != found.digest) {
+    if wanted
+        .looked_up
+        .as_ref()
+        .is_some_and(|it| *it != found.digest)
+    {
         warnings.push(format!(
             "image {} now resolves to {}",
             wanted.written, found.digest
