@@ -1,4 +1,4 @@
-//! `service logs`.
+//! `service logs`, whose flags and output `stack logs` shares.
 
 use std::collections::BTreeMap;
 use std::io::Write as _;
@@ -20,8 +20,27 @@ const ATTRIBUTES: [&str; 3] = [
     "com.docker.swarm.task.id",
 ];
 
+pub(crate) const LOG_FLAGS: &str = "
+--details
+-f, --follow
+--no-resolve
+--no-task-ids
+--no-trunc
+--raw
+--since string
+-n, --tail string=all
+-t, --timestamps";
+
 pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
-    let name = matches.arg(0);
+    print_logs(context, matches, matches.arg(0)).await
+}
+
+/// Prints the logs of a service or task.
+pub(crate) async fn print_logs(
+    context: &Context,
+    matches: &Matches,
+    name: &str,
+) -> Result<(), CliError> {
     let (path, object, is_tty) = find_logs(context, name).await?;
     let raw = matches.flag("raw");
     if is_tty && !raw {

@@ -26,6 +26,7 @@ pub(super) use self::create::{is_applied, not_updated, stored_auth, unpinned, wa
 pub(super) use self::drain::await_drained_data;
 pub(super) use self::extras::set_strategy;
 pub(super) use self::list::print_services;
+pub(super) use self::logs::{LOG_FLAGS, print_logs};
 pub(super) use self::progress::{Rollback, wait};
 pub(super) use self::tasks::{given_filters, print_tasks};
 pub(super) use self::values::tagged;
@@ -139,16 +140,7 @@ pub(super) const COMMANDS: &[Command] = &[
         about: "Print the output of a service's tasks, or of one",
         arity: Arity::Exactly(1),
         stops_at_argument: false,
-        flags: "
---details
--f, --follow
---no-resolve
---no-task-ids
---no-trunc
---raw
---since string
--n, --tail string=all
--t, --timestamps",
+        flags: LOG_FLAGS,
         run: |context, matches| Box::pin(logs::run(context, matches)),
     },
     Command {

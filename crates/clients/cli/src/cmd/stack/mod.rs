@@ -9,6 +9,7 @@ mod dry_run;
 mod effects;
 mod files;
 mod list;
+mod logs;
 mod plan;
 mod prune;
 mod remove;
@@ -69,6 +70,15 @@ pub(super) const COMMANDS: &[Command] = &[
         Arity::None,
         "--format string",
         |c, m| Box::pin(list::ls(c, m)),
+    ),
+    command(
+        "stack logs",
+        &[],
+        "[OPTIONS] STACK [SERVICE...]",
+        "Print the output of a stack's services",
+        Arity::AtLeast(1),
+        crate::cmd::service::LOG_FLAGS,
+        |c, m| Box::pin(logs::run(c, m)),
     ),
     command(
         "stack ps",
