@@ -128,18 +128,31 @@ fn block_bytes(stats: &Value) -> (f64, f64) {
             .into_iter()
             .flatten()
             .filter(|one| text(one, "/op").to_ascii_lowercase().starts_with(letter));
-        matching.map(|one| number(one, "/value")).sum()
+        total(matching.map(|one| number(one, "/value")))
     };
     (of('r'), of('w'))
 }
 
 fn network_bytes(stats: &Value) -> (f64, f64) {
     let all = stats["networks"].as_object();
-    let of = |name: &str| -> f64 {
-        all.into_iter()
-            .flatten()
-            .map(|(_, one)| number(one, name))
-            .sum()
-    };
+    let of =
+        |name: &str| -> f64 { total(all.into_iter().flatten().map(|(_, one)| number(one, name))) };
     (of("/rx_bytes"), of("/tx_bytes"))
+}
+
+/// `Iterator::sum` of no numbers is negative zero, which is printed with its sign.
+fn total(numbers: impl Iterator<Item = f64>) -> f64 {
+    numbers.sum::<f64>().abs()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn missing_counters_are_printed_without_a_sign() {
+        for (bytes, _) in [block_bytes(&Value::Null), network_bytes(&Value::Null)] {
+            assert_eq!(bytes_decimal_to(bytes, 3), "0B");
+        }
+    }
 }
