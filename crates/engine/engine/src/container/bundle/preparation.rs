@@ -11,7 +11,7 @@ use super::{Bundles, fresh_bundle, resolve_user, secret_variables};
 use crate::config::EngineConfig;
 use crate::container::Container;
 use crate::container::confinement::{Confinement, apparmor, relabel};
-use crate::container::files::{etc_files, mounts};
+use crate::container::files::{etc_files, mount_id, mounts};
 use crate::container::networking::links::Link;
 use crate::container::spec::{oci, remap};
 use crate::disk::save_json;
@@ -42,6 +42,7 @@ impl Preparation {
         }
         let settings = self.bundles.settings.current();
         let lower = self.bundles.images.layers_of(&self.record.image_id)?;
+        mount_id::provide(&self.bundles.config.data_root, &self.record.id);
         fresh_bundle(&self.container.bundle)?;
         let confinement = self.write_specification(&settings, &lower)?;
         self.write_shim_spec(&settings, lower, confinement)

@@ -9,6 +9,7 @@ mod link_target;
 mod listing;
 mod marks;
 pub(super) mod memory_files;
+pub(super) mod mount_id;
 pub(super) mod mounts;
 mod rootfs;
 pub(super) mod shared_memory;

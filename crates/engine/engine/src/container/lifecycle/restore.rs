@@ -11,7 +11,7 @@ use skep_runtime::shim::{ExitRecord, ShimState, ShimStatus};
 use tokio_util::sync::CancellationToken;
 
 use crate::background::blocking;
-use crate::container::files::shared_memory;
+use crate::container::files::{mount_id, shared_memory};
 use crate::container::lifecycle::Lifecycle;
 use crate::container::lifecycle::health_check::ProbeStart;
 use crate::container::{Container, process, restart_policy};
@@ -224,6 +224,8 @@ impl Lifecycle {
         for volume in container.record().volumes() {
             self.mounts.volumes.adopt(volume, &container.id);
         }
+        // An older release may have started it.
+        mount_id::provide(&self.config.data_root, &container.id);
         self.hold_log_plugin(container);
         container.live().run = CancellationToken::new();
         self.begin_health(container, ProbeStart::DaemonStart);
