@@ -21,6 +21,8 @@ pub struct CreateContainer {
     pub networking_config: api::NetworkingConfig,
     /// `os/arch[/variant]` or empty.
     pub platform: String,
+    /// Mounts below its read-only bind mounts stay writable, as before API 1.44.
+    pub has_writable_submounts: bool,
     /// What a swarm task has beyond an ordinary container.
     pub managed: Option<ManagedContainer>,
 }

@@ -173,6 +173,7 @@ async fn create(mut call: Call) -> Result<Response> {
         host_config: rest.host_config.unwrap_or_default(),
         networking_config: rest.networking_config.unwrap_or_default(),
         platform: platform.unwrap_or_default().to_owned(),
+        has_writable_submounts: requests::has_writable_submounts(call.version),
         managed: None,
     };
     let mut warnings = requests::create(

@@ -69,6 +69,11 @@ fn unbound_ports(version: ApiVersion, host: &HostConfig) -> Option<String> {
     })
 }
 
+/// Read-only bind mounts are recursive since 1.44.
+pub fn has_writable_submounts(version: ApiVersion) -> bool {
+    version < ApiVersion(1, 44)
+}
+
 fn default_to(mode: &mut String, default: &str) {
     if mode.is_empty() {
         default.clone_into(mode);
@@ -85,11 +90,8 @@ fn adjust_mount(version: ApiVersion, mount: &mut Mount) -> Result<()> {
     if let Some(bind) = &mut mount.bind_options {
         bind.non_recursive &= version >= ApiVersion(1, 40);
         bind.create_mountpoint &= version >= ApiVersion(1, 42);
-        if version < ApiVersion(1, 44) && kind == "bind" {
-            if bind.read_only_force_recursive {
-                return needs("BindOptions.ReadOnlyForceRecursive", "1.44");
-            }
-            bind.read_only_non_recursive = true;
+        if version < ApiVersion(1, 44) && kind == "bind" && bind.read_only_force_recursive {
+            return needs("BindOptions.ReadOnlyForceRecursive", "1.44");
         }
     }
     if version < ApiVersion(1, 42) {

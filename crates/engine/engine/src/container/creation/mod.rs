@@ -59,6 +59,7 @@ impl Creation {
             mut host_config,
             networking_config,
             platform,
+            has_writable_submounts,
             managed,
         } = request;
         if !name.is_empty() {
@@ -87,7 +88,9 @@ impl Creation {
         self.settle_names(&mut config, &mut host_config, &id)?;
         let endpoints = wanted_endpoints(&host_config, &networking_config, managed.as_ref())?;
         let endpoints = self.networking.networks.by_name(endpoints);
-        let plan = self.mounts.plan(&config, &host_config)?;
+        let plan = self
+            .mounts
+            .plan(&config, &host_config, has_writable_submounts)?;
         let (path, args) = command(&config);
         let name = self.take_name(name.trim_start_matches('/'), &id)?;
         let record = Record {

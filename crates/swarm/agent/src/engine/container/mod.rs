@@ -117,6 +117,7 @@ pub(super) fn container(
         host_config,
         networking_config: local_networks(task),
         platform: String::new(),
+        has_writable_submounts: false,
         managed: Some(ManagedContainer {
             task_id: task.id.clone(),
             service_id: task.service_id.to_string(),

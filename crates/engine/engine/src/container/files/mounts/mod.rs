@@ -51,7 +51,12 @@ pub(crate) struct Mounts {
 
 impl Mounts {
     /// Reads and checks all mounts of a request.
-    pub(crate) fn plan(&self, config: &Config, host: &HostConfig) -> Result<Vec<PlannedMount>> {
+    pub(crate) fn plan(
+        &self,
+        config: &Config,
+        host: &HostConfig,
+        has_writable_submounts: bool,
+    ) -> Result<Vec<PlannedMount>> {
         let mut planned: BTreeMap<String, PlannedMount> = BTreeMap::new();
         for text in host.volumes_from.iter().flatten() {
             for mount in self.mounts_of(text)? {
@@ -59,7 +64,8 @@ impl Mounts {
             }
         }
         let mut explicit: BTreeMap<String, PlannedMount> = BTreeMap::new();
-        let mut add = |mount: PlannedMount| {
+        let mut add = |mut mount: PlannedMount| {
+            mount.record.recursive_read_only &= !has_writable_submounts;
             let target = mount.record.point.destination.clone();
             if explicit.insert(target.clone(), mount).is_some() {
                 return Err(EngineError::invalid(format!(
