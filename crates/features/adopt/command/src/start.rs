@@ -15,6 +15,9 @@ use crate::json::{each, text};
 /// How long a daemon may take to respond: it restores its containers first.
 const READY_TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// After this time, containers start although their dependencies are not yet healthy.
+const HEALTH_TIMEOUT: Duration = Duration::from_secs(120);
+const HEALTH_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The signal that no process can ignore.
 const KILL: i32 = 9;
 
@@ -32,28 +35,64 @@ pub(crate) fn wait_until_ready(engine: &Api) -> Result<()> {
 
 /// Starts those that the engine has, and returns a finding for each that fails.
 pub(crate) fn start_all(engine: &Api, containers: &BTreeSet<String>) -> Vec<Finding> {
-    let Ok(there) = engine.get("/containers/json?all=1") else {
-        return start_together(engine, containers.iter().cloned().collect());
-    };
-    // Those with --rm went when they were stopped, and some stay with the other engine.
-    let mut left: Vec<&Value> = each(&there)
-        .filter(|it| containers.contains(text(it, "Id")))
-        .collect();
-    let mut failed = Vec::new();
+    let deadline = Instant::now() + HEALTH_TIMEOUT;
+    let (mut left, mut failed) = (containers.clone(), Vec::new());
     while !left.is_empty() {
-        let (mut waiting, mut ready): (Vec<&Value>, Vec<&Value>) = left
-            .iter()
-            .partition(|it| left.iter().any(|other| links_to(it, other)));
+        let Ok(there) = engine.get("/containers/json?all=1") else {
+            failed.extend(start_together(engine, left.into_iter().collect()));
+            break;
+        };
+        // Those with --rm went when they were stopped, and some stay with the other engine.
+        left.retain(|id| each(&there).any(|it| text(it, "Id") == id));
+        let ready = next_to_start(&there, &left, Instant::now() < deadline);
         if ready.is_empty() {
-            ready.append(&mut waiting);
+            engine.wait(async { tokio::time::sleep(HEALTH_POLL_INTERVAL).await });
         }
-        failed.extend(start_together(
-            engine,
-            ready.iter().map(|it| text(it, "Id").to_owned()).collect(),
-        ));
-        left = waiting;
+        left.retain(|id| !ready.contains(id));
+        failed.extend(start_together(engine, ready));
     }
     failed
+}
+
+/// Those of `left` that can start now. None, while all wait for health checks.
+fn next_to_start(there: &Value, left: &BTreeSet<String>, awaits_health: bool) -> Vec<String> {
+    let left: Vec<&Value> = each(there)
+        .filter(|it| left.contains(text(it, "Id")))
+        .collect();
+    let mut ready = left.clone();
+    ready.retain(|it| {
+        !left
+            .iter()
+            .any(|other| links_to(it, other) || condition(it, other).is_some())
+    });
+    // They depend on each other.
+    if ready.is_empty() {
+        ready = left;
+    }
+    let is_waiting = |it: &Value| {
+        let mut starting =
+            each(there).filter(|other| text(other, "Status").contains("health: starting"));
+        awaits_health
+            && text(it, "State") != "running"
+            && starting.any(|other| condition(it, other) == Some("service_healthy"))
+    };
+    ready.retain(|it| !is_waiting(it));
+    ready.iter().map(|it| text(it, "Id").to_owned()).collect()
+}
+
+/// The condition with which a container of Compose depends on another. The label lists `SERVICE[:CONDITION[:RESTART]]`.
+fn condition<'a>(container: &'a Value, target: &Value) -> Option<&'a str> {
+    let (own, other) = (&container["Labels"], &target["Labels"]);
+    if own["com.docker.compose.project"] != other["com.docker.compose.project"] {
+        return None;
+    }
+    let service = other["com.docker.compose.service"].as_str()?;
+    text(own, "com.docker.compose.depends_on")
+        .split(',')
+        .find_map(|entry| {
+            let mut parts = entry.split(':');
+            (parts.next() == Some(service)).then(|| parts.next().unwrap_or_default())
+        })
 }
 
 /// The target of `--link` has a name like `/web/db`. If both start at once, dockerd may leave it out of `/etc/hosts`.
@@ -175,7 +214,43 @@ pub(crate) fn running(engine: &Api) -> Result<BTreeSet<String>> {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
+
+    #[test]
+    fn containers_of_compose_start_after_their_dependencies() {
+        let next = |left: &str, status: &str, awaits_health: bool| {
+            let there = [
+                ("a", "db", ""),
+                (
+                    "a",
+                    "web",
+                    "gone:service_started:true,db:service_healthy:false",
+                ),
+                ("a", "cron", "db"),
+                ("b", "other", "db:service_healthy"),
+                ("c", "x", "y"),
+                ("c", "y", "x"),
+            ]
+            .map(|(project, name, needs)| {
+                json!({"Id": name, "Status": status, "Labels": {
+                    "com.docker.compose.project": project,
+                    "com.docker.compose.service": name,
+                    "com.docker.compose.depends_on": needs,
+                }})
+            });
+            let left = left.split(' ').map(str::to_owned).collect();
+            next_to_start(&json!(there), &left, awaits_health).join(" ")
+        };
+        let starting = "Up 1 second (health: starting)";
+        assert_eq!(next("db web cron other", "", true), "db other");
+        assert_eq!(next("web cron", starting, true), "cron");
+        assert_eq!(next("web", starting, true), "");
+        assert_eq!(next("web", starting, false), "web");
+        assert_eq!(next("web", "Up 2 seconds (healthy)", true), "web");
+        assert_eq!(next("x y", "", true), "x y");
+    }
 
     #[test]
     fn pid_1_gets_only_signals_that_it_handles_or_blocks() {
