@@ -103,7 +103,7 @@ impl ProgressView {
     ) -> Result<(), CliError> {
         let mut ended = None;
         loop {
-            let service = self.after_hook(context, id).await?;
+            let service = self.after_hook(context, id, rollback).await?;
             let message = text(&service, "/UpdateStatus/Message");
             if UpdateKind::parse(message) == UpdateKind::ScheduledJob {
                 self.lines.print(&format!("{shown} is {message}\n"));
@@ -181,18 +181,29 @@ impl ProgressView {
     }
 
     /// Returns the service once it waits for no pre-deploy hook. The leader ends a hook at its timeout.
-    async fn after_hook(&mut self, context: &Context, id: &str) -> Result<Value, CliError> {
-        let mut shown = String::new();
+    async fn after_hook(
+        &mut self,
+        context: &Context,
+        id: &str,
+        rollback: Rollback,
+    ) -> Result<Value, CliError> {
+        let (mut shown, mut during) = (String::new(), Value::Null);
         loop {
             let service = context.client.get(&format!("/services/{id}")).await?;
             let message = text(&service, "/UpdateStatus/Message");
             if UpdateKind::parse(message) != UpdateKind::HookRunning {
+                if rollback == Rollback::IsFailure && is_cancelled(&during, &service) {
+                    return Err(CliError::new(
+                        "service update rolled back: it was cancelled during its pre-deploy hook",
+                    ));
+                }
                 return Ok(service);
             }
             if shown != message {
                 self.lines.print(&format!("{message}\n"));
                 message.clone_into(&mut shown);
             }
+            during = service;
             tokio::time::sleep(POLL_PAUSE).await;
         }
     }
@@ -289,6 +300,17 @@ impl ProgressView {
     fn verify(&mut self, text: &str) {
         self.lines.progress("verify", text, Extent::default());
     }
+}
+
+/// Whether a service is back at the spec from before its hook, although that has not failed.
+fn is_cancelled(during: &Value, after: &Value) -> bool {
+    let has = |spec: &str| {
+        ["TaskTemplate", "Labels"]
+            .iter()
+            .all(|it| after["Spec"][it] == during[spec][it])
+    };
+    let kind = UpdateKind::parse(text(after, "/UpdateStatus/Message"));
+    has("PreviousSpec") && !has("Spec") && kind != UpdateKind::HookFailed
 }
 
 /// Returns the tasks of the service's current spec, and the nodes that are up.

@@ -134,3 +134,17 @@ fn a_global_job_completes_on_the_nodes_that_it_began_on() {
         &[("", false), ("n2: no way|", false), ("", true)],
     );
 }
+
+#[test]
+fn an_update_is_cancelled_if_the_old_spec_returns_without_a_failed_hook() {
+    let spec = |version: u8| json!({"TaskTemplate": {"ForceUpdate": version}});
+    let during = json!({"Spec": spec(2), "PreviousSpec": spec(1)});
+    let after = |version: u8, message: &str| json!({"Spec": spec(version), "UpdateStatus": {"Message": message}});
+    assert!(is_cancelled(&during, &after(1, "update completed")));
+    assert!(!is_cancelled(&during, &after(2, "")));
+    assert!(!is_cancelled(
+        &during,
+        &after(1, "update not applied, because")
+    ));
+    assert!(!is_cancelled(&Value::Null, &after(1, "")));
+}
