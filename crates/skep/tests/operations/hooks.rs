@@ -73,7 +73,7 @@ fn hooks_follow_each_other_across_a_failover(cluster: &mut Cluster) {
     let host = &cluster.hosts[0];
     sh(host, "rm log; docker service update -d --env-add V=2 web").ok();
     await_text(host, LOG, "start 2");
-    // A task that fails meanwhile is replaced by one with the old spec.
+    // A new replica and the replacement of a failed task have the old spec.
     sh(
         host,
         "docker service update -d --env-add V=3 web; docker service scale -d web=2",
@@ -82,12 +82,12 @@ fn hooks_follow_each_other_across_a_failover(cluster: &mut Cluster) {
     for worker in &cluster.hosts[3..] {
         sh(worker, "docker ps -qf name=web.1 | xargs -r docker kill").ok();
     }
-    await_text(host, LOG, "task 1");
+    await_text(host, LOG, "task 1 task 1");
     change_leader(cluster);
     await_text(
         &cluster.hosts[0],
         "rm -f wait; xargs <log",
-        "start 2 task 1 end 2 start 3 end 3 task 3 task 3",
+        "start 2 task 1 task 1 end 2 start 3 end 3 task 3 task 3",
     );
 }
 

@@ -1,7 +1,8 @@
 //! Pre-deploy hooks: each runs once, alone, and before any task of its spec.
 
 use skep_objects::jobs::RunResult::{self, Failed, Succeeded};
-use skep_objects::swarmkit::ServiceSpec;
+use skep_objects::swarmkit::service_spec::Mode;
+use skep_objects::swarmkit::{ReplicatedService, ServiceSpec};
 use skep_objects::{PRE_DEPLOY_LABEL, PRE_DEPLOY_TIMEOUT_LABEL};
 
 use crate::swarm::{Container, LAST_LINES, Swarm, service, simulate, with_elections};
@@ -81,6 +82,20 @@ fn a_failed_hook_is_not_repeated_and_leaves_the_old_task_running() {
         swarm.begin_elections();
         check(swarm, &["v1", "hook v2"], &[Failed]);
         check_message(swarm, LAST_LINES);
+    });
+}
+
+#[test]
+fn a_scaling_during_a_hook_stays_when_the_hook_fails() {
+    with_elections(|swarm| {
+        start_hook_of_v2(swarm, HANGS);
+        let mut scaled = with_hook("v2", HANGS);
+        scaled.mode = Some(Mode::Replicated(ReplicatedService { replicas: 2 }));
+        swarm.update(&scaled);
+        swarm.begin_elections();
+        swarm.until(|it| it.runs()[0].result == Failed);
+        swarm.until(|it| it.running().iter().filter(|it| it.image == "v1").count() == 2);
+        assert_eq!(swarm.inspect().spec.unwrap().mode, scaled.mode);
     });
 }
 

@@ -3,6 +3,7 @@
 mod run;
 
 use skep_manager::support::{ControlError, Hold, hold_back_image, update_service};
+use skep_objects::swarmkit::service_spec::Mode;
 use skep_objects::swarmkit::update_service_request::Rollback;
 use skep_objects::swarmkit::{Service, ServiceSpec, UpdateServiceRequest};
 use skep_objects::{PRE_DEPLOY_ENTRYPOINT_LABEL, PRE_DEPLOY_LABEL};
@@ -62,6 +63,11 @@ pub fn intercept(tx: &mut Tx, stored: &Service, request: &UpdateServiceRequest) 
             .pending
             .as_ref()
             .is_some_and(|it| !needs_own_hook(&it.0, spec));
+    let is_scaling = is_same
+        && state
+            .pending
+            .as_ref()
+            .is_some_and(|it| it.0.mode != spec.mode);
     if let Some(job) = &mut state.job {
         job.is_outdated |= !is_same;
     }
@@ -75,6 +81,12 @@ pub fn intercept(tx: &mut Tx, stored: &Service, request: &UpdateServiceRequest) 
         schedules::on_change(&mut trial, &stored.id, Some(stored))?;
         hold_back_image(tx, spec)?;
         run::start(tx, &stored.id, &mut state)?;
+        // A scaling does not depend on the hook. That of a job waits, because it would start a run.
+        if is_scaling && matches!(spec.mode, Some(Mode::Replicated(_))) {
+            let mut scaled = current.clone();
+            scaled.mode = spec.mode;
+            run::apply(tx, stored, &scaled)?;
+        }
     } else if state.is_first {
         run::apply(tx, stored, spec)?;
         run::end_first_deployment(tx, &stored.id, &mut state)?;
