@@ -41,6 +41,11 @@ pub(super) fn start(tx: &mut Tx, id: &str, state: &mut HookState) -> Result<()> 
              docker node update --availability drain {node}"
         )));
     }
+    // The old tasks still hold theirs. Generic resources stay, because they give access to devices.
+    let resources = spec.task.as_mut().and_then(|it| it.resources.as_mut());
+    if let Some(reserved) = resources.and_then(|it| it.reservations.as_mut()) {
+        (reserved.nano_cpus, reserved.memory_bytes) = (0, 0);
+    }
     let container = spec.task.as_mut().and_then(|it| it.container_spec_mut());
     let (Some(container), Some(hook)) = (container, Hook::read(labels_of(Some(pending)))?) else {
         return Err(ControlError::Invalid(
