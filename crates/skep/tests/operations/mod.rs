@@ -5,6 +5,7 @@ mod contexts;
 mod election;
 mod hooks;
 mod rejections;
+mod running_stack;
 mod schedules;
 mod secret_variables;
 mod stalled_readers;
