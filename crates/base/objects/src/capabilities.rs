@@ -11,6 +11,8 @@ use crate::{
 pub enum Capability {
     /// Subnets that are added to a full overlay network.
     AddedSubnets,
+    /// Ports on one address of the node.
+    BoundPorts,
     /// Reports and moves of local volumes.
     LocalData,
     /// Secret variables, one-off tasks, hooks and schedules.
@@ -21,8 +23,9 @@ pub enum Capability {
     Upgrade,
 }
 
-const NAMES: [(Capability, &str); 5] = [
+const NAMES: [(Capability, &str); 6] = [
     (Capability::AddedSubnets, "added-subnets"),
+    (Capability::BoundPorts, "bound-ports"),
     (Capability::LocalData, "local-data"),
     (Capability::Operations, "operations"),
     (Capability::RouteProtections, "route-protections"),
@@ -56,7 +59,7 @@ impl Capability {
             Self::Operations | Self::Upgrade => labels.contains_key(OPERATIONS_LABEL),
             // 0f2f22c3 was the first to report this version of Docker.
             Self::RouteProtections => labels.contains_key(DATA_PATH_LABEL) && major() >= Some(29),
-            Self::LocalData => false,
+            Self::BoundPorts | Self::LocalData => false,
         }
     }
 }

@@ -60,6 +60,7 @@ pub mod volume_notes;
 
 pub use commit::{build_time, commit, set_build_time, set_commit};
 pub use error_kind::ErrorKind;
+pub use labels::bound_ports;
 pub use labels::extras;
 pub use labels::table::*;
 pub use shared::Shared;

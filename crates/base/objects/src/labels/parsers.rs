@@ -25,6 +25,10 @@ pub(super) fn extra(name: &str, value: &str) -> Checked {
         .map_err(|error| error.reason)
 }
 
+pub(super) fn ports(_: &str, value: &str) -> Checked {
+    super::bound_ports::parse(value).map(drop)
+}
+
 pub(super) fn strategy(_: &str, value: &str) -> Checked {
     require(
         Strategy::from_name(value).is_some(),

@@ -48,6 +48,10 @@ table! {
         SECURITY_OPT_LABEL = "skep.security-opt", [ServiceContainer, Service], extra, "security-opt", "security_opt",
             "Options as in `docker run`, with commas or as a JSON array";
     }
+    "Ports", "networks.md#publish-a-port-on-one-address" {
+        PORTS_LABEL = "skep.ports", [ServiceContainer], ports, "", "ports",
+            "Ports on one address of the task's node, such as `127.0.0.1:8080:80` or `[::1]:53:53/udp`; several with commas";
+    }
     "Placement", "services.md" {
         STRATEGY_LABEL = "skep.placement.strategy", [Service, Swarm], strategy, "placement-strategy", "",
             "`spread`, `binpack` or `random`. The swarm's is the default for all services";

@@ -9,7 +9,6 @@ use serde_json::{Map, Value};
 use skep_objects::extras::Extra;
 
 use super::dialect::Dialect;
-use crate::error::CliError;
 
 /// Keys that Docker reports as unsupported, without those that skep applies: see [`Extra`].
 const DOCKERS_UNSUPPORTED: [&str; 10] = [
@@ -175,27 +174,7 @@ pub(super) fn remove(value: &mut Value, place: &str) {
     }
 }
 
-/// Refuses a port that is published on one address. It would be open on all addresses of all nodes.
-pub(super) fn refuse_host_addresses(services: &Map<String, Value>) -> Result<(), CliError> {
-    for (name, service) in services {
-        for port in service["ports"].as_array().into_iter().flatten() {
-            let ip = port["host_ip"].as_str().unwrap_or_default();
-            let address = ip.trim_matches(['[', ']']).parse::<std::net::IpAddr>();
-            if !ip.is_empty() && !address.is_ok_and(|it| it.is_unspecified()) {
-                let target = super::long_forms::scalar_text(&port["target"]);
-                return Err(CliError::new(format!(
-                    "service {name}: port {target} cannot be published on {ip} only (ports.host_ip), because a swarm \
-                     publishes on all addresses. Remove the port (services on the same network still reach it), \
-                     or remove the address to open it to everyone"
-                )));
-            }
-        }
-    }
-    Ok(())
-}
-
-/// Removes the host addresses of published ports, with a warning for each: a swarm publishes on every
-/// address of every node.
+/// Removes the host addresses of published ports, with a warning for each, as `docker stack config` does.
 pub(super) fn remove_host_addresses(services: &mut Map<String, Value>) -> Vec<String> {
     let mut lines = Vec::new();
     let services = services.values_mut();
@@ -234,14 +213,14 @@ pub(super) fn remove_host_addresses(services: &mut Map<String, Value>) -> Vec<St
     lines
 }
 
-/// Merges ports that differ only by the host's address.
+/// Removes repeated ports.
 pub(super) fn merge_equal_ports(services: &mut Map<String, Value>) {
     let services = services.values_mut();
     for ports in services.filter_map(|service| service.get_mut("ports")?.as_array_mut()) {
         let mut known = BTreeSet::new();
         ports.retain(|port| {
-            let parts =
-                ["mode", "protocol", "published", "target"].map(|key| port[key].to_string());
+            let parts = ["host_ip", "mode", "protocol", "published", "target"]
+                .map(|key| port[key].to_string());
             known.insert(parts)
         });
     }

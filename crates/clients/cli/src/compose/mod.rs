@@ -13,6 +13,7 @@ mod dotenv;
 mod durations;
 mod extends;
 mod external_objects;
+mod host_addresses;
 mod ignored_keys;
 mod include;
 mod interpolate;

@@ -17,7 +17,8 @@ use super::limits::{Budget, check_name};
 use super::merge::merge;
 use super::source::Source;
 use super::{
-    extends, external_objects, ignored_keys, include, long_forms, schema, tags, typed_values,
+    extends, external_objects, host_addresses, ignored_keys, include, long_forms, schema, tags,
+    typed_values,
 };
 use crate::caller;
 use crate::error::CliError;
@@ -113,12 +114,14 @@ fn load_as(
         if options.builds {
             builds = builds::take(services, &dir, &variables)?;
         }
-        if !options.is_shown {
-            ignored_keys::refuse_host_addresses(services)?;
-        }
-        warnings.extend(ignored_keys::remove_host_addresses(services));
         if !options.is_shown || dialect == Dialect::Compose {
+            host_addresses::normalise(services);
             ignored_keys::merge_equal_ports(services);
+        } else {
+            warnings.extend(ignored_keys::remove_host_addresses(services));
+        }
+        if !options.is_shown {
+            warnings.extend(host_addresses::move_to_label(services)?);
         }
     }
     warnings.extend(external_objects::check(&file, dialect)?);

@@ -174,19 +174,25 @@ fn a_port_is_published_once_whatever_address_it_was_for() {
 }
 
 #[test]
-fn a_port_for_one_address_is_refused() {
-    for port in [
-        "'127.0.0.1:5432:80'",
-        "'[::1]:5432:80/udp'",
-        "'192.0.2.1::80'",
-        "{target: 80, published: 5432, mode: host, host_ip: 127.0.0.1}",
-        "{target: 80, host_ip: localhost}",
-    ] {
-        let file = format!("services: {{a: {{image: x, ports: [{port}]}}}}");
-        let refusal = loaded(&[("compose.yml", &file)], LoadOptions::default()).unwrap_err();
-        let wanted = "service a: port 80 cannot be published on ";
-        assert!(refusal.starts_with(wanted), "{port}: {refusal}");
+fn a_port_for_one_address_is_only_in_the_label() {
+    let with = |head: &str, ports: &str| {
+        let file = format!("{head}services: {{a: {{image: x, labels: [a=b], ports: [{ports}]}}}}");
+        loaded(&[("compose.yml", &file)], LoadOptions::default())
+    };
+    for head in ["", "version: '3.8'\n"] {
+        let (all, _) = with(
+            head,
+            "'127.0.0.1:81:80', '[::1]:81:80', '192.0.2.1::53/udp'",
+        )
+        .unwrap();
+        assert_eq!(all[0]["EndpointSpec"], json!({}));
+        assert_eq!(
+            all[0]["TaskTemplate"]["ContainerSpec"]["Labels"]["skep.ports"],
+            "127.0.0.1:81:80/tcp,192.0.2.1:0:53/udp,[::1]:81:80/tcp"
+        );
     }
+    let refusal = with("", "{target: 80, host_ip: localhost}").unwrap_err();
+    assert!(refusal.contains("host address must be IP:"), "{refusal}");
 }
 
 #[test]

@@ -1,6 +1,9 @@
 //! The part of the request for a container that concerns the host: resources, isolation and ports.
 
+use std::collections::BTreeMap;
+
 use skep_objects::api::container as api;
+use skep_objects::bound_ports;
 use skep_objects::swarmkit::container_spec::Isolation;
 use skep_objects::swarmkit::port_config::{Protocol, PublishMode};
 use skep_objects::swarmkit::privileges::app_armor_opts::AppArmorMode;
@@ -148,7 +151,7 @@ pub(super) fn host_ports(task: &Task) -> Vec<PortConfig> {
         .collect()
 }
 
-pub(super) fn port_key(port: &PortConfig) -> String {
+fn port_key(port: &PortConfig) -> String {
     let protocol = match port.protocol() {
         Protocol::Tcp => "tcp",
         Protocol::Udp => "udp",
@@ -157,17 +160,21 @@ pub(super) fn port_key(port: &PortConfig) -> String {
     format!("{}/{protocol}", port.target_port)
 }
 
-pub(super) fn binding(port: &PortConfig) -> (String, Option<Vec<api::PortBinding>>) {
-    let host_port = if port.published_port == 0 {
-        String::new()
-    } else {
-        port.published_port.to_string()
-    };
-    (
-        port_key(port),
-        Some(vec![api::PortBinding {
-            host_ip: String::new(),
-            host_port,
-        }]),
-    )
+/// The bindings of host-mode ports, and of ports with a host address.
+pub(super) fn port_bindings(task: &Task) -> BTreeMap<String, Option<Vec<api::PortBinding>>> {
+    let open = host_ports(task).into_iter().map(|it| (String::new(), it));
+    let bound = bound_ports::of(task.spec.as_deref()).into_iter();
+    let bound = bound.map(|it| (it.host.ip().to_string(), it.config()));
+    let mut all: BTreeMap<String, Option<Vec<api::PortBinding>>> = BTreeMap::new();
+    for (host_ip, port) in open.chain(bound) {
+        let host_port = match port.published_port {
+            0 => String::new(),
+            number => number.to_string(),
+        };
+        let bindings = all.entry(port_key(&port)).or_default();
+        bindings
+            .get_or_insert_default()
+            .push(api::PortBinding { host_ip, host_port });
+    }
+    all
 }

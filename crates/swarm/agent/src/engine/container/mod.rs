@@ -14,7 +14,7 @@ use skep_objects::swarmkit::{
 };
 use skep_objects::timestamp;
 
-use self::host_config::{binding, host_config, host_ports, port_key};
+use self::host_config::{host_config, host_ports, port_bindings};
 use self::networks::{local_networks, network_mode, overlay_networks};
 use super::extras;
 use super::mounts::mounts;
@@ -81,13 +81,14 @@ pub(super) fn container(
     let mut env = spec.env.clone();
     env.extend(generic_resources(&task.assigned_generic_resources));
     let host_ports = host_ports(task);
+    let bindings = port_bindings(task);
     let config = api::Config {
         hostname: spec.hostname.clone(),
         user: spec.user.clone(),
         exposed_ports: some_map(
-            host_ports
-                .iter()
-                .map(|p| (port_key(p), api::Nothing {}))
+            bindings
+                .keys()
+                .map(|key| (key.clone(), api::Nothing {}))
                 .collect(),
         ),
         tty: spec.tty,
@@ -110,7 +111,7 @@ pub(super) fn container(
     let mut host_config = host_config(task, spec)?;
     host_config.console_size = client_console_size(task).unwrap_or_default();
     host_config.mounts = some(mounts(spec)?);
-    host_config.port_bindings = some_map(host_ports.iter().map(binding).collect());
+    host_config.port_bindings = some_map(bindings);
     let mut request = CreateContainer {
         name: task_name(task),
         config,

@@ -353,7 +353,7 @@ impl Controller for EngineController {
             pid: run.pid,
             exit_code: i32::try_from(run.exit_code).unwrap_or(i32::MAX),
         };
-        let mut ports = published(run.ports);
+        let mut ports = published(&self.task(), run.ports);
         ports.extend(self.named_port());
         let ports = (!ports.is_empty()).then_some(PortStatus { ports });
         RuntimeStatus {

@@ -1,10 +1,10 @@
 //! Checks a service's spec against the store: its networks, ports, secrets and configs.
 
-use skep_objects::secret_variables;
 use skep_objects::swarmkit::{
-    ContainerSpec, EndpointSpec, NetworkAttachmentConfig, PortConfig, Service, ServiceSpec,
+    ContainerSpec, NetworkAttachmentConfig, PortConfig, Service, ServiceSpec,
     endpoint_spec::ResolutionMode, port_config::PublishMode, task_spec::Runtime,
 };
+use skep_objects::{bound_ports, secret_variables};
 use skep_store::{StoreObject, View};
 
 use super::Answer;
@@ -72,12 +72,12 @@ fn networks(view: &View, spec: &ServiceSpec) -> Answer<()> {
 /// it conflicts with any other use. Host ports do not conflict here, since the scheduler can put
 /// their tasks on different nodes.
 fn ports(view: &View, spec: &ServiceSpec, current: Option<&Service>) -> Answer<()> {
-    let wanted: Vec<&PortConfig> = published(spec.endpoint.as_ref()).collect();
+    let wanted = published(spec);
     let unchanged = current.is_some_and(|service| {
         service
             .spec
             .as_ref()
-            .is_some_and(|stored| stored.endpoint == spec.endpoint)
+            .is_some_and(|stored| published(stored) == wanted)
     });
     if wanted.is_empty() || unchanged {
         return Ok(());
@@ -86,10 +86,7 @@ fn ports(view: &View, spec: &ServiceSpec, current: Option<&Service>) -> Answer<(
         if current.is_some_and(|current| current.id == service.id) {
             continue;
         }
-        let asked = service
-            .spec
-            .as_ref()
-            .and_then(|stored| stored.endpoint.as_ref());
+        let asked = service.spec.as_ref().map(published).unwrap_or_default();
         let given = service
             .endpoint
             .as_ref()
@@ -98,7 +95,7 @@ fn ports(view: &View, spec: &ServiceSpec, current: Option<&Service>) -> Answer<(
             .unwrap_or_default()
             .iter()
             .filter(|port| port.published_port != 0);
-        for theirs in published(asked).chain(given) {
+        for theirs in asked.iter().chain(given) {
             if let Some(ours) = wanted.iter().find(|ours| collide(ours, theirs)) {
                 return Err(taken(ours.published_port, service, theirs));
             }
@@ -107,9 +104,11 @@ fn ports(view: &View, spec: &ServiceSpec, current: Option<&Service>) -> Answer<(
     Ok(())
 }
 
-fn published(endpoint: Option<&EndpointSpec>) -> impl Iterator<Item = &PortConfig> {
-    let ports = endpoint.map_or(&[][..], |endpoint| &endpoint.ports);
-    ports.iter().filter(|port| port.published_port != 0)
+fn published(spec: &ServiceSpec) -> Vec<PortConfig> {
+    let bound = bound_ports::of(spec.task.as_deref());
+    let ports = spec.endpoint.iter().flat_map(|it| &it.ports).cloned();
+    let ports = ports.chain(bound.into_iter().map(|it| it.config()));
+    ports.filter(|port| port.published_port != 0).collect()
 }
 
 fn collide(ours: &PortConfig, theirs: &PortConfig) -> bool {

@@ -8,7 +8,7 @@ use skep_objects::extras::Extras;
 use skep_objects::swarmkit::{
     GenericRuntimeSpec, ServiceSpec, TaskSpec, service_spec::Mode, task_spec::Runtime,
 };
-use skep_objects::{STRATEGY_LABEL, Strategy};
+use skep_objects::{PORTS_LABEL, STRATEGY_LABEL, Strategy, bound_ports};
 
 use super::{
     Validation,
@@ -68,6 +68,12 @@ fn validate_extras(spec: &ServiceSpec) -> Validation {
         && let Err(error) = Extras::read(&container.labels, labels)
     {
         return refuse(format!("ContainerSpec: {error}"));
+    }
+    if let Some(Runtime::Container(container)) = runtime
+        && let Some(ports) = container.labels.get(PORTS_LABEL)
+        && let Err(error) = bound_ports::parse(ports)
+    {
+        return refuse(format!("ContainerSpec: label {PORTS_LABEL} {error}"));
     }
     for label in skep_routes::ROUTE_LABELS {
         if let Some(names) = labels.and_then(|labels| labels.get(label)) {

@@ -5,9 +5,9 @@ mod task_kind;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use skep_objects::secret_variables;
 use skep_objects::swarmkit::port_config::PublishMode;
 use skep_objects::swarmkit::{PortConfig, TaskSpec, task_spec};
+use skep_objects::{bound_ports, secret_variables};
 
 pub use self::task_kind::{TaskKind, has_platform, is_ready};
 use self::task_kind::{normalised, volume_driver};
@@ -32,6 +32,8 @@ pub enum Refusal {
     Constraint,
     /// The node would pass `secret://NAME` to the container as the value.
     SecretVariables,
+    /// The node would not publish a port that has a host address.
+    BoundPorts,
     /// The image does not support the node's platform.
     Platform,
     /// Another task uses the host port.
@@ -56,6 +58,7 @@ impl Refusal {
             Self::Plugin => on("missing plugin"),
             Self::Constraint => on("scheduling constraints not satisfied"),
             Self::SecretVariables => on("secret variables not supported"),
+            Self::BoundPorts => on("ports with a host address not supported"),
             Self::Platform => on("unsupported platform"),
             Self::HostPort => on("host-mode port already in use"),
             Self::MaxReplicas => "max replicas per node limit exceed".to_owned(),
@@ -162,10 +165,15 @@ impl Demand {
             .resources
             .as_ref()
             .and_then(|resources| resources.reservations.as_ref());
-        let host_ports = ports
+        let bound = bound_ports::of(Some(spec));
+        let mut host_ports: Vec<HostPort> = ports
+            .cloned()
+            .chain(bound.iter().map(|it| it.config()))
             .filter(|port| port.publish_mode() == PublishMode::Host && port.published_port != 0)
             .map(|port| (port.protocol, port.published_port))
             .collect();
+        host_ports.sort_unstable();
+        host_ports.dedup();
         Self {
             nano_cpus: reserved.map_or(0, |reserved| reserved.nano_cpus),
             memory_bytes: reserved.map_or(0, |reserved| reserved.memory_bytes),
@@ -217,6 +225,7 @@ impl Requirements {
                 plugins,
                 constraints,
                 platforms,
+                has_bound_ports: !bound_ports::of(Some(spec)).is_empty(),
                 has_secret_variables: secrets.any(|it| secret_variables::name_of(it).is_some()),
             },
             demand: Demand::of(spec, ports),

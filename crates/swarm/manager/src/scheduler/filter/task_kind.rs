@@ -19,6 +19,7 @@ pub struct TaskKind {
     /// Pairs of OS and architecture, normalised. Empty parts match anything.
     pub(super) platforms: Vec<(String, String)>,
     pub(super) has_secret_variables: bool,
+    pub(super) has_bound_ports: bool,
 }
 
 impl TaskKind {
@@ -52,6 +53,9 @@ impl TaskKind {
         }
         if self.has_secret_variables && !node.supports(Capability::Operations) {
             return Some(Refusal::SecretVariables);
+        }
+        if self.has_bound_ports && !node.supports(Capability::BoundPorts) {
+            return Some(Refusal::BoundPorts);
         }
         (!fits_platforms(node, &self.platforms)).then_some(Refusal::Platform)
     }

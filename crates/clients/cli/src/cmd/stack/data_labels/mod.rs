@@ -8,7 +8,9 @@ use std::path::Path;
 use serde_json::{Value, json};
 use skep_client::escape;
 use skep_objects::local_data::{NEVER, is_data_path};
-use skep_objects::{AUTOSCALE_MAX_LABEL, DATA_LABEL, LOST_AFTER_LABEL, go_duration};
+use skep_objects::{
+    AUTOSCALE_MAX_LABEL, DATA_LABEL, LOST_AFTER_LABEL, PORTS_LABEL, bound_ports, go_duration,
+};
 
 use crate::cmd::objects::text;
 use crate::compose::Stack;
@@ -240,15 +242,23 @@ fn replicas(spec: &Value) -> u64 {
         .unwrap_or(1)
 }
 
-fn host_ports(spec: &Value) -> BTreeSet<(u64, &str)> {
+fn host_ports(spec: &Value) -> BTreeSet<(u64, String)> {
+    let label = spec["TaskTemplate"]["ContainerSpec"]["Labels"][PORTS_LABEL].as_str();
+    let bound = label
+        .and_then(|it| bound_ports::parse(it).ok())
+        .unwrap_or_default();
+    let bound = bound
+        .into_iter()
+        .map(|it| (u64::from(it.host.port()), it.protocol_name()));
     items(spec, "/EndpointSpec/Ports")
         .filter(|it| it["PublishMode"] == "host" && it["PublishedPort"] != 0)
         .filter_map(|it| {
             Some((
                 it["PublishedPort"].as_u64()?,
-                it["Protocol"].as_str().unwrap_or("tcp"),
+                it["Protocol"].as_str().unwrap_or("tcp").to_owned(),
             ))
         })
+        .chain(bound.filter(|it| it.0 != 0))
         .collect()
 }
 

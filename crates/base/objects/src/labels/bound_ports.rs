@@ -1,0 +1,91 @@
+//! Ports that a task publishes on one address of its node.
+//!
+//! They are only in a label, never in the service's endpoint: a node that does not know the label publishes nothing.
+//! They do not use the routing mesh, because every task on the ingress network could reach them there.
+
+use std::net::SocketAddr;
+
+use crate::PORTS_LABEL;
+use crate::swarmkit::port_config::{Protocol, PublishMode};
+use crate::swarmkit::{PortConfig, TaskSpec};
+
+/// A host-mode port with its address.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct BoundPort {
+    /// With port 0, the node chooses one.
+    pub host: SocketAddr,
+    target: u16,
+    protocol: Protocol,
+}
+
+impl BoundPort {
+    fn parse(text: &str) -> Option<Self> {
+        let (ports, protocol) = text.split_once('/').unwrap_or((text, "tcp"));
+        let (host, target) = ports.rsplit_once(':')?;
+        Some(Self {
+            host: host.parse().ok()?,
+            target: target.parse::<u16>().ok().filter(|it| *it != 0)?,
+            protocol: Protocol::from_str_name(&format!("PROTOCOL_{}", protocol.to_uppercase()))?,
+        })
+    }
+
+    /// `tcp`, `udp` or `sctp`.
+    #[must_use]
+    pub fn protocol_name(self) -> String {
+        self.protocol
+            .as_str_name()
+            .trim_start_matches("PROTOCOL_")
+            .to_lowercase()
+    }
+
+    /// The port without its address.
+    #[must_use]
+    pub fn config(self) -> PortConfig {
+        PortConfig {
+            name: String::new(),
+            protocol: self.protocol.into(),
+            target_port: self.target.into(),
+            published_port: self.host.port().into(),
+            publish_mode: PublishMode::Host.into(),
+        }
+    }
+}
+
+/// Parses the value of the label. The error says what it must be.
+pub fn parse(value: &str) -> Result<Vec<BoundPort>, String> {
+    let entries = value.split(',').map(str::trim).filter(|it| !it.is_empty());
+    let invalid = |it: &str| format!("must be IP:PUBLISHED:TARGET[/PROTOCOL], not {it:?}");
+    entries
+        .map(|it| BoundPort::parse(it).ok_or_else(|| invalid(it)))
+        .collect()
+}
+
+/// The ports of a task. An invalid label, which managers refuse, publishes none.
+#[must_use]
+pub fn of(spec: Option<&TaskSpec>) -> Vec<BoundPort> {
+    let label = spec.and_then(|it| it.container_spec()?.labels.get(PORTS_LABEL));
+    label.and_then(|it| parse(it).ok()).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_port_needs_an_address() {
+        let ports = parse("127.0.0.1:8080:80, [::1]:0:53/udp").unwrap();
+        assert_eq!(ports[0].config().published_port, 8080);
+        assert_eq!(ports[1].host.to_string(), "[::1]:0");
+        assert_eq!((ports[1].target, ports[1].protocol), (53, Protocol::Udp));
+        assert_eq!(ports[1].protocol_name(), "udp");
+        for wrong in [
+            "80:80",
+            ":80:80",
+            "localhost:80:80",
+            "[::1]:80:0",
+            "[::1]:80:80/x",
+        ] {
+            assert!(parse(wrong).is_err(), "{wrong}");
+        }
+    }
+}
