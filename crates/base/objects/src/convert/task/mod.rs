@@ -77,14 +77,17 @@ fn from_status(status: proto::TaskStatus) -> TaskStatus {
 }
 
 fn from_attachment(attachment: &proto::NetworkAttachment) -> NetworkAttachment {
-    NetworkAttachment {
-        network: attachment
-            .network
-            .as_deref()
-            .map(from_task_network)
-            .unwrap_or_default(),
-        addresses: attachment.addresses.clone(),
+    let network = attachment
+        .network
+        .as_deref()
+        .map(from_task_network)
+        .unwrap_or_default();
+    let mut addresses = attachment.addresses.clone();
+    // The mesh's IPv6 address is internal. Prometheus makes a target of each address.
+    if network.spec.ingress && !network.spec.ipv6_enabled {
+        addresses.retain(|it| !it.contains(':'));
     }
+    NetworkAttachment { network, addresses }
 }
 
 fn from_volume(volume: &proto::VolumeAttachment) -> VolumeAttachment {
