@@ -9,6 +9,7 @@ use skep_objects::{
         Annotations, EndpointSpec, Network, NetworkAttachment, NetworkAttachmentConfig, Node,
         PortConfig, Service, ServiceSpec, Task, TaskState, endpoint_spec::ResolutionMode,
         node_status, port_config::PublishMode, service_spec::Mode, task_spec::Runtime,
+        task_status::RuntimeStatus,
     },
 };
 use skep_store::{StoreObject, View};
@@ -86,7 +87,9 @@ pub fn task_endpoint(view: &View, task: &Task, network: &str) -> Option<TaskEndp
         exposed_port: exposed_port(task),
         in_rotation: serves && !needs_ipsec,
         ipsec_only: serves && needs_ipsec,
-        hostname: hostname_of(task, node.map(Arc::as_ref)).unwrap_or_default(),
+        hostname: hostname_of(task, node.map(Arc::as_ref))
+            .or_else(|| default_hostname(task, attachment))
+            .unwrap_or_default(),
         stack: stack_of(task).cloned().unwrap_or_default(),
         is_starting: up
             && matches!(
@@ -105,6 +108,13 @@ fn hostname_of(task: &Task, node: Option<&Node>) -> Option<String> {
         payload: None,
     };
     context.hostname()
+}
+
+/// The container's short id. The ingress network has no names, and a change there is a message to every node.
+fn default_hostname(task: &Task, attachment: &NetworkAttachment) -> Option<String> {
+    let RuntimeStatus::Container(container) = task.status.as_ref()?.runtime_status.as_ref()?;
+    let has_names = !is_ingress(attachment.network.as_deref()?);
+    has_names.then(|| container.container_id.chars().take(12).collect())
 }
 
 fn stack_of(task: &Task) -> Option<&String> {

@@ -74,7 +74,7 @@ impl Hub {
                 let mut others = others.filter_map(|it| table.tasks.get(&it.id));
                 others.any(|it| it.in_rotation && it.task_id != task.id)
             }
-            _ => old.is_starting != new.is_starting,
+            _ => old.is_starting != new.is_starting || old.hostname != new.hostname,
         }
     }
 
