@@ -18,6 +18,8 @@ pub const PREFIX: &str = "skep.";
 pub const STACK: &str = "com.docker.stack.namespace";
 /// Docker's label for the service of a container.
 pub const SERVICE_ID: &str = "com.docker.swarm.service.id";
+/// Docker's label for the task of a container.
+pub const TASK_ID: &str = "com.docker.swarm.task.id";
 /// The config that exists while `swarm upgrade` runs. Its labels have the progress. It is a config, and not a record, so
 /// that managers of any release can store it.
 pub const UPGRADE_LOCK: &str = "skep-upgrade";

@@ -20,4 +20,6 @@ pub struct DnsSpec {
     pub stack: String,
     /// The container's service, or empty. The container also finds those of its tasks that are starting.
     pub service_id: String,
+    /// The container's task, or empty.
+    pub task_id: String,
 }

@@ -95,7 +95,9 @@ impl Zone {
     fn addresses(&self, spec: &DnsSpec, name: &str) -> Option<Vec<IpAddr>> {
         let with_peers = |names: &NetworkNames, mut addresses: Vec<IpAddr>| {
             addresses.extend(names.starting_tasks(&spec.service_id, name));
-            Some(addresses)
+            names
+                .own_while_starting(&spec.task_id, &spec.stack, name)
+                .or(Some(addresses))
         };
         self.find(|names| with_peers(names, names.resolve_in_stack(&spec.stack, name)?))
             .or_else(|| self.find(|names| with_peers(names, names.resolve(name)?)))

@@ -96,6 +96,7 @@ impl Networking {
         DnsSpec {
             stack: label(labels::STACK).unwrap_or_default().to_lowercase(),
             service_id: label(labels::SERVICE_ID).unwrap_or_default(),
+            task_id: label(labels::TASK_ID).unwrap_or_default(),
             upstreams: record
                 .host_config
                 .dns

@@ -24,6 +24,8 @@ enum Scope {
     Stack(Box<str>),
     /// The tasks of the service with this id.
     Service(Box<str>),
+    /// The task with this id.
+    Task(Box<str>),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -154,6 +156,8 @@ impl NetworkNames {
             }
             if task.is_starting && round_robin {
                 owned.add_in(&peers, name, &own, false);
+            } else if task.is_starting {
+                owned.add_in(&Scope::Task(id.into()), name, &own, false);
             }
         }
         // A host name that is also the service's name must not bypass the rotation.
@@ -239,6 +243,22 @@ impl NetworkNames {
     pub fn starting_tasks(&self, service_id: &str, name: &str) -> Vec<IpAddr> {
         self.find(&Scope::Service(service_id.into()), name)
             .unwrap_or_default()
+    }
+
+    /// A starting task's own addresses, if the name stands for its service's virtual address and no task serves that.
+    /// Otherwise the task keeps reaching the others, whose cluster it may have to join.
+    pub fn own_while_starting(
+        &self,
+        task_id: &str,
+        stack: &str,
+        name: &str,
+    ) -> Option<Vec<IpAddr>> {
+        let own = self.find(&Scope::Task(task_id.into()), name)?;
+        let tasks = format!("tasks.{name}");
+        let serving = self
+            .resolve_in_stack(stack, &tasks)
+            .or_else(|| self.resolve(&tasks))?;
+        serving.is_empty().then_some(own)
     }
 
     fn find(&self, scope: &Scope, name: &str) -> Option<Vec<IpAddr>> {

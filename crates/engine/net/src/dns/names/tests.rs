@@ -120,3 +120,33 @@ fn an_owner_that_goes_takes_only_its_own_names() {
     names.remove_endpoint("e");
     assert_eq!(names, before);
 }
+
+#[test]
+fn a_starting_task_is_its_own_service_until_another_serves() {
+    let mut change = NetworkEndpoints::default();
+    change.set_services.push(ServiceEndpoint {
+        service_id: "s1".into(),
+        name: "web".into(),
+        virtual_ips: vec!["10.0.1.2".into()],
+        ..ServiceEndpoint::default()
+    });
+    let (mut table, mut names) = (NetworkTable::default(), NetworkNames::new("net"));
+    for (n, is_starting) in [(3, true), (4, true), (4, false)] {
+        change.set_tasks = vec![TaskEndpoint {
+            task_id: format!("t{n}"),
+            service_id: "s1".into(),
+            addresses: vec![format!("10.0.1.{n}")],
+            aliases: vec!["www".into()],
+            is_starting,
+            in_rotation: !is_starting,
+            ..TaskEndpoint::default()
+        }];
+        table.merge(&change);
+        names.sync_task(&table, &format!("t{n}"));
+        let own = is_starting.then(|| vec![IpAddr::from([10, 0, 1, 3])]);
+        for name in ["web", "www"] {
+            assert_eq!(names.own_while_starting("t3", "", name), own);
+            check(&names, name, Some(&["10.0.1.2"]));
+        }
+    }
+}
