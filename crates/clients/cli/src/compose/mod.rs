@@ -4,6 +4,7 @@
 //! Order of the checks: YAML, version, forbidden keys, interpolation, schema, includes, long forms,
 //! bases, merge, profiles, dependencies, images, then conversion to what the API takes.
 
+mod aliases;
 mod builds;
 mod cast;
 mod convert;

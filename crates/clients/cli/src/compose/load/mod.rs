@@ -17,8 +17,8 @@ use super::limits::{Budget, check_name};
 use super::merge::merge;
 use super::source::Source;
 use super::{
-    extends, external_objects, host_addresses, ignored_keys, include, long_forms, schema, tags,
-    typed_values,
+    aliases, extends, external_objects, host_addresses, ignored_keys, include, long_forms, schema,
+    tags, typed_values,
 };
 use crate::caller;
 use crate::error::CliError;
@@ -131,6 +131,9 @@ fn load_as(
     if !options.is_shown {
         if !is_strict {
             warnings.extend(ignored_keys::replace_bridges(&mut file));
+        }
+        if dialect == Dialect::Compose {
+            aliases::apply(&mut file, &variables.budget)?;
         }
         warnings.extend(dialect.remove_ignored_keys(&mut file));
     }

@@ -196,6 +196,19 @@ fn a_port_for_one_address_is_only_in_the_label() {
 }
 
 #[test]
+fn container_names_and_links_are_aliases_unless_they_are_ambiguous() {
+    for (links, ignored) in [("a, 'a:sql'", 0), ("'a:sql', 'a:db', 'b:db'", 1)] {
+        let file = format!(
+            "services: {{a: {{image: x, container_name: pg}}, b: {{image: x, links: [{links}]}}}}"
+        );
+        let (all, warnings) = loaded(&[("compose.yml", &file)], LoadOptions::default()).unwrap();
+        let aliases = &all[0]["TaskTemplate"]["Networks"][0]["Aliases"];
+        assert_eq!(*aliases, json!(["pg", "sql", "a"]));
+        assert_eq!(warnings.len(), ignored, "{warnings:?}");
+    }
+}
+
+#[test]
 fn a_map_in_a_list_of_variables_is_refused() {
     let file = "services: {a: {image: x, environment: [{A: b}]}}";
     let refusal = loaded(&[("compose.yml", file)], LoadOptions::default()).unwrap_err();
