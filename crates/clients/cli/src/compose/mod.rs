@@ -27,6 +27,7 @@ mod print;
 mod schema;
 mod source;
 mod spec_forms;
+mod static_addresses;
 mod substitute;
 mod tags;
 mod typed_values;

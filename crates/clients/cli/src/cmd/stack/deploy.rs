@@ -53,6 +53,11 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
     manager_only(context).await?;
     external_networks(context, &stack).await?;
     let running = running?;
+    match &loaded.defect {
+        Some(defect) if running.is_empty() => return Err(CliError::new(defect.clone())),
+        Some(defect) => eprintln!("WARNING: {defect}"),
+        None => {}
+    }
     if loaded.dialect == Dialect::Compose {
         let warnings = add_compose_labels(context, name, &mut stack, &running).await?;
         warnings.iter().for_each(|it| eprintln!("{it}"));

@@ -18,7 +18,7 @@ use super::merge::merge;
 use super::source::Source;
 use super::{
     aliases, extends, external_objects, host_addresses, ignored_keys, include, long_forms, schema,
-    tags, typed_values,
+    static_addresses, tags, typed_values,
 };
 use crate::caller;
 use crate::error::CliError;
@@ -63,6 +63,8 @@ pub(crate) struct StackFile {
     pub(super) variables: Variables,
     pub warnings: Vec<String>,
     pub builds: Vec<Build>,
+    /// Why the stack cannot work. A new stack is refused, and a running one gets a warning.
+    pub defect: Option<String>,
 }
 
 pub(crate) fn load(options: &LoadOptions) -> Result<StackFile, CliError> {
@@ -128,11 +130,14 @@ fn load_as(
     if !options.is_shown || dialect == Dialect::Compose {
         long_forms::add_predefined_networks(&mut file);
     }
+    let mut defect = None;
     if !options.is_shown {
         if !is_strict {
             warnings.extend(ignored_keys::replace_bridges(&mut file));
         }
         if dialect == Dialect::Compose {
+            defect = static_addresses::unreachable_dns(&file);
+            warnings.extend(static_addresses::warnings(&file));
             aliases::apply(&mut file, &variables.budget)?;
         }
         warnings.extend(dialect.remove_ignored_keys(&mut file));
@@ -144,6 +149,7 @@ fn load_as(
         variables,
         warnings,
         builds,
+        defect,
     })
 }
 
