@@ -6,6 +6,7 @@ mod exit_codes;
 mod extras;
 mod image_changes;
 mod image_names;
+mod ports_and_names;
 mod redeploy;
 mod unresolved_images;
 
