@@ -79,6 +79,7 @@ function addApiKey() {
       formField("Role", "role", { tag: "select", options: ROLE_OPTIONS }),
     ],
     isReady: () => Boolean(ui.name?.trim()),
+    command: () => `skep dashboard key create --role ${ROLE_NAMES[ui.role]} ${ui.name || "NAME"}`,
     act: async () => {
       const name = ui.name.trim();
       const { key } = await requestJson("POST", "/people", { name, role: ui.role, is_new: true, is_machine: true });

@@ -2,7 +2,7 @@
 
 use skep_cli::{Arity, Command};
 
-use crate::{own_page, user_commands};
+use crate::{key_commands, own_page, user_commands};
 
 /// What the command line has for the dashboard.
 pub const COMMANDS: &[Command] = &[
@@ -15,6 +15,36 @@ pub const COMMANDS: &[Command] = &[
         stops_at_argument: false,
         flags: "--no-open\n-p, --port uint",
         run: |context, matches| Box::pin(own_page::run(context, matches)),
+    },
+    Command {
+        path: "dashboard key create",
+        aliases: &["dashboard key add"],
+        usage: "[OPTIONS] NAME",
+        about: "Create an API key and print it",
+        arity: Arity::Exactly(1),
+        stops_at_argument: false,
+        flags: "--role string=viewer",
+        run: |context, matches| Box::pin(key_commands::create(context, matches)),
+    },
+    Command {
+        path: "dashboard key ls",
+        aliases: &["dashboard key list"],
+        usage: "",
+        about: "List API keys and their roles",
+        arity: Arity::None,
+        stops_at_argument: false,
+        flags: "",
+        run: |context, matches| Box::pin(key_commands::ls(context, matches)),
+    },
+    Command {
+        path: "dashboard key rm",
+        aliases: &["dashboard key remove"],
+        usage: "NAME [NAME...]",
+        about: "Revoke API keys",
+        arity: Arity::AtLeast(1),
+        stops_at_argument: false,
+        flags: "",
+        run: |context, matches| Box::pin(key_commands::rm(context, matches)),
     },
     Command {
         path: "dashboard user add",

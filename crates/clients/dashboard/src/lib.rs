@@ -3,7 +3,7 @@
 //! It is a client of the Docker Engine API, like the command line, so that it works with a dockerd too.
 //! The page (`assets/`) calls the API through this server, which authorizes every request.
 //!
-//! - [`command`]: `skep dashboard`, the local single-user dashboard, and the commands that manage users.
+//! - [`command`]: `skep dashboard`, the local single-user dashboard, and the commands that manage users and API keys.
 //! - [`Dashboard`]: serves connections that the caller accepts. `server` routes the requests.
 //! - [`access`]: authenticates a request, by a one-time link or as a user of a team.
 //! - `routes` and `engine_routes` have the role of every route.
@@ -24,6 +24,7 @@ mod forward;
 pub mod fuzz;
 mod identity;
 mod info;
+mod key_commands;
 mod keys;
 mod login;
 mod newest_images;
