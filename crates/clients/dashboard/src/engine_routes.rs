@@ -91,6 +91,11 @@ const OPERATOR: &[&str] = &[
     "POST images/**/push",
     "POST images/**/tag",
     "DELETE images/**",
+    "POST build",
+    "POST build/prune",
+    "POST build/cancel",
+    "POST session",
+    "POST grpc",
     "POST networks/create",
     "POST networks/prune",
     "POST networks/*/connect",
@@ -130,11 +135,6 @@ const ADMINISTRATOR: &[&str] = &[
     "GET images/**/get",
     "GET images/**/attestations",
     "POST commit",
-    "POST build",
-    "POST build/prune",
-    "POST build/cancel",
-    "POST session",
-    "POST grpc",
     "GET plugins",
     "GET plugins/privileges",
     "GET plugins/**/json",
@@ -223,6 +223,14 @@ impl EngineRoute {
         self.name.split([' ', '/']).nth(1).unwrap_or_default()
     }
 
+    /// The protocol to which a POST may upgrade its connection.
+    pub(crate) fn upgrade_protocol(&self) -> &'static str {
+        match self.name {
+            "POST grpc" | "POST session" => "h2c",
+            _ => "tcp",
+        }
+    }
+
     /// Whether the path names an object.
     pub(crate) fn has_object(&self) -> bool {
         self.name.contains("/*")
@@ -263,6 +271,7 @@ mod tests {
             (Method::DELETE, "nodes/n", Some(Admin)),
             (Method::POST, "swarm/leave", Some(Admin)),
             (Method::POST, "system/dump", Some(Admin)),
+            (Method::POST, "grpc", Some(Operator)),
             (Method::DELETE, "volumes/v", Some(Operator)),
             (Method::POST, "//services//create", Some(Operator)),
             (Method::GET, "nodes/n/engine/containers/json", Some(Viewer)),

@@ -20,6 +20,9 @@ const FORWARDED_HEADERS: [&str; 6] = [
     "x-registry-config",
 ];
 
+/// The headers that describe a build's session. One of them is repeated for each method that the client serves.
+const BUILD_SESSION_PREFIX: &str = "x-docker-expose-session-";
+
 /// The most that is read of an error response.
 const MAX_REFUSAL_BYTES: usize = 64 << 10;
 
@@ -79,22 +82,24 @@ pub(crate) async fn forward(client: &Client, path: &str, request: Request<Body>)
     Response::from_parts(head, Body::new(body))
 }
 
-/// Forwards a POST whose connection becomes a stream, as for `exec`. The stream is closed when `revoked` completes.
+/// Forwards a POST whose connection becomes a stream, as for `exec` or a build. The stream is closed when `revoked` completes.
 pub(crate) async fn hijack(
     client: &Client,
     path: &str,
+    protocol: &'static str,
     mut request: Request<Body>,
     revoked: impl Future<Output = ()> + Send + 'static,
 ) -> Response {
     let upgrade = hyper::upgrade::on(&mut request);
+    let given = request.headers().clone();
     let Ok(body) = axum::body::to_bytes(request.into_body(), MAX_HIJACK_BODY_BYTES).await else {
         return responses::data(responses::refusal(
             StatusCode::BAD_REQUEST,
             "the request's body cannot be read",
         ));
     };
-    let headers = [("content-type", "application/json")];
-    let engine = match client.upgrade(path, "tcp", &headers, full(body)).await {
+    let headers = upgrade_headers(&given);
+    let engine = match client.upgrade(path, protocol, &headers, full(body)).await {
         Ok(engine) => engine,
         Err(error) => return responses::failure(&error),
     };
@@ -109,9 +114,18 @@ pub(crate) async fn hijack(
     });
     (
         StatusCode::SWITCHING_PROTOCOLS,
-        [(header::CONNECTION, "Upgrade"), (header::UPGRADE, "tcp")],
+        [(header::CONNECTION, "Upgrade"), (header::UPGRADE, protocol)],
     )
         .into_response()
+}
+
+fn upgrade_headers(given: &HeaderMap) -> Vec<(&str, &str)> {
+    given
+        .iter()
+        .filter(|(name, _)| name.as_str().starts_with(BUILD_SESSION_PREFIX))
+        .filter_map(|(name, value)| Some((name.as_str(), value.to_str().ok()?)))
+        .chain([("content-type", "application/json")])
+        .collect()
 }
 
 /// An error response of the engine, reworded for users.
@@ -137,6 +151,20 @@ fn has_body(headers: &HeaderMap) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_upgrade_keeps_all_methods_of_a_build_session_and_no_credentials() {
+        let method = "x-docker-expose-session-grpc-method";
+        let mut given = HeaderMap::new();
+        for (name, value) in [(method, "a"), ("authorization", "Bearer x"), (method, "b")] {
+            given.append(name, HeaderValue::from_static(value));
+        }
+        let json = ("content-type", "application/json");
+        assert_eq!(
+            upgrade_headers(&given),
+            [(method, "a"), (method, "b"), json]
+        );
+    }
 
     #[test]
     fn a_request_without_a_body_stays_one() {

@@ -222,20 +222,15 @@ impl PageRequest {
         let query = target.split_once('?').map_or("", |(_, query)| query);
         let audit_event =
             audit_events::describe(route.policy, &method, path, query, &before, &sent);
-        let response = match method == Method::POST
-            && request
-                .headers()
-                .get(header::UPGRADE)
-                .is_some_and(|it| it == "tcp")
-        {
+        let protocol = route.upgrade_protocol();
+        let is_upgrade = request
+            .headers()
+            .get(header::UPGRADE)
+            .is_some_and(|it| it == protocol);
+        let response = match method == Method::POST && is_upgrade {
             true => {
-                forward::hijack(
-                    client,
-                    &target,
-                    request,
-                    async move { session.ended().await },
-                )
-                .await
+                let revoked = async move { session.ended().await };
+                forward::hijack(client, &target, protocol, request, revoked).await
             }
             false => forward::forward(client, &target, request).await,
         };

@@ -3,6 +3,7 @@
 
 mod access;
 mod accessibility;
+mod api_keys;
 pub mod browser;
 mod files;
 mod forms;
