@@ -6,7 +6,7 @@
 
 import { parseTime } from "./format.js";
 import { indexAfter, insertLines, keepKnown, withoutKnown } from "./log-lines.js";
-import { apiTime, followLog, linesAfter, linesBefore, logTime, wholeSince } from "./log-source.js";
+import { apiTime, followLog, isStreamLost, linesAfter, linesBefore, logTime, wholeSince } from "./log-source.js";
 
 /** @typedef {import("./log-lines.js").LogLine} LogLine */
 /** @typedef {import("./log-source.js").Wanted} Wanted */
@@ -126,7 +126,7 @@ export class LogReader {
     };
     this.endStream = followLog(this.source, wanted, add, (why, status) => {
       if (generation !== this.generation) return;
-      const isLost = status === 0 || status === 401;
+      const isLost = isStreamLost(status);
       this.problem = isLost || status >= 400 ? why || "The connection was lost." : "The log stream has ended.";
       if (isLost) setTimeout(() => generation === this.generation && this.resume(), RETRY_DELAY);
       this.view.onChange();

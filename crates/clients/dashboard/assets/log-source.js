@@ -8,7 +8,10 @@ import { parseTime } from "./format.js";
 import { parseLogLine } from "./log-lines.js";
 
 /** @typedef {import("./log-lines.js").LogLine} LogLine */
-/** @typedef {{ path: string, isPlain: boolean, isOfTasks: boolean }} Source */
+/**
+ * A source with `parts` merges their logs, and its `path` only identifies it.
+ * @typedef {{ path: string, isPlain: boolean, isOfTasks: boolean, parts?: Source[] }} Source
+ */
 /**
  * `isOver` returns true once the request is cancelled.
  * @typedef {{ at: string, span: number, isOver: () => boolean }} Position
@@ -37,6 +40,33 @@ export function apiTime(at) {
  * @param {number} time milliseconds since 1970
  */
 export const logTime = (time) => new Date(time).toISOString().replace("Z", "000000Z");
+
+/** @param {any[]} services @returns {Source} */
+export function sourceOfServices(services) {
+  const parts = services.map((service) => ({
+    path: `/services/${service.ID}/logs`,
+    isPlain: Boolean(service.Spec.TaskTemplate.ContainerSpec?.TTY),
+    isOfTasks: true,
+  }));
+  return {
+    path: parts
+      .map((part) => part.path)
+      .sort()
+      .join(),
+    isPlain: false,
+    isOfTasks: true,
+    parts,
+  };
+}
+
+/** @param {Source} source */
+export const partsOf = (source) => source.parts ?? [source];
+
+/**
+ * Whether a stream that has ended with this status should be opened again.
+ * @param {number} status
+ */
+export const isStreamLost = (status) => status === 0 || status === 401;
 
 /** @param {Source} source @param {Wanted} wanted */
 function logPath(source, { since, until, tail, follow }) {
@@ -79,12 +109,21 @@ function lineReader(source, onLine) {
 }
 
 /**
- * Lines as they come.
+ * Lines as they come. If the engine refuses one part, `onEnd` gets its error and the others continue.
  * @param {Source} source @param {Wanted} wanted @param {(line: LogLine) => void} onLine
  * @param {(why: string, status: number) => void} onEnd
  */
-export const followLog = (source, wanted, onLine, onEnd) =>
-  openStream(logPath(source, { ...wanted, follow: true }), lineReader(source, onLine), onEnd);
+export function followLog(source, wanted, onLine, onEnd) {
+  let open = partsOf(source).length;
+  const ends = partsOf(source).map((part) =>
+    openStream(logPath(part, { ...wanted, follow: true }), lineReader(part, onLine), (why, status) => {
+      if (isStreamLost(status)) endAll();
+      if (--open === 0 || status !== 200) onEnd(why, status);
+    }),
+  );
+  const endAll = () => ends.forEach((end) => end());
+  return endAll;
+}
 
 /** @type {Promise<boolean> | undefined} */
 let skepAnswers;
@@ -102,7 +141,11 @@ const idle = () => new Promise((resolve) => setTimeout(() => resolve({ done: tru
  * Reads what is there. `onLine` says whether it wants more.
  * @param {Source} source @param {Wanted} wanted @param {(line: LogLine) => boolean} onLine
  */
-export async function readLog(source, wanted, onLine) {
+export const readLog = (source, wanted, onLine) =>
+  Promise.all(partsOf(source).map((part) => readPart(part, wanted, onLine)));
+
+/** @param {Source} source @param {Wanted} wanted @param {(line: LogLine) => boolean} onLine */
+async function readPart(source, wanted, onLine) {
   const follow = source.isOfTasks && !(await isSkep());
   const end = logTime(wanted.until ? Number(wanted.until) * 1000 + 1 : Date.now());
   const answer = await request("GET", "/api" + logPath(source, { ...wanted, follow }));

@@ -1,5 +1,5 @@
 /**
- * Logs as they come, of one container or of all tasks of a service: searched, from a time on, by level.
+ * Logs as they come, of one container or of all tasks of services: searched, from a time on, by level.
  * @module
  */
 
@@ -9,7 +9,7 @@ import { hue, swarm } from "./live.js";
 import { DEBUG, ERROR, INFO, insertLines, levelOf, searchFilter, WARNING } from "./log-lines.js";
 import { createLogList } from "./log-list.js";
 import { LogReader } from "./log-reader.js";
-import { apiTime, logTime, readLog } from "./log-source.js";
+import { apiTime, logTime, partsOf, readLog } from "./log-source.js";
 
 /** @typedef {import("./log-lines.js").LogLine} LogLine */
 /** @typedef {import("./log-source.js").Source} Source */
@@ -99,7 +99,10 @@ function mountLogs(element, source) {
     // A search goes back until its results fill the screen.
     else if (isFiltered && !from.value && !reader.problem && !older.hidden && reader.hasRoom()) reader.loadOlder();
   };
-  const tasks = swarm.tasksByService.get(source.path.split("/")[2])?.size ?? 1;
+  const tasks = partsOf(source).reduce(
+    (sum, { path }) => sum + (swarm.tasksByService.get(path.split("/")[2])?.size ?? 1),
+    0,
+  );
   const reader = new LogReader(source, tasks, { onChange: show, isFollowing: () => list.isFollowing() });
   const list = createLogList(body, (line) => logRow(line, search.value), {
     canFollow: () => reader.isLive,

@@ -51,7 +51,7 @@ function view() {
     case "services":
       return id && id !== "new" ? serviceView(id, part) : servicesView();
     case "stacks":
-      return id ? stackView(id, part) : stacksView();
+      return id ? stackView(id, part, more) : stacksView();
     case "nodes":
       return id ? nodeView(id, part) : nodesView();
     case "containers":

@@ -9,6 +9,7 @@ import { lastFailure } from "./failure.js";
 import { problemsOf } from "./problems.js";
 import { imageName, plural } from "./format.js";
 import { isActive, swarm, tasksOf } from "./live.js";
+import { sourceOfServices } from "./log-source.js";
 import { logView } from "./logs.js";
 import { serviceCharts } from "./metrics.js";
 import { digestNote, newerImage } from "./newer-image.js";
@@ -53,12 +54,7 @@ export function serviceView(id, part) {
   const stack = service.Spec.Labels?.[STACK_LABEL];
   const parts = /** @type {{ [part: string]: () => Child }} */ ({
     "": () => tasksTab(service),
-    logs: () =>
-      logView({
-        path: `/services/${service.ID}/logs?stdout=1&stderr=1&follow=1&timestamps=1&details=1&tail=500`,
-        isPlain: Boolean(service.Spec.TaskTemplate.ContainerSpec?.TTY),
-        isOfTasks: true,
-      }),
+    logs: () => logView(sourceOfServices([service])),
     load: () => serviceCharts(service) ?? emptyMessage("These nodes do not record metrics."),
     runs: () => runsTab(service),
     settings: () => settingsTab(service),

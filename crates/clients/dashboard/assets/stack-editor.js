@@ -29,7 +29,7 @@ const EXAMPLE_FILE = `services:
  * deployment failed, `kept` is what the swarm has of the file.
  * @typedef {{ name: string, stack: string, file: string, variables: string, prune: boolean, plan: any, mistake: string,
  *   refusal: string, output: string[], kept: string | null, isChanged: boolean, isDeploying: boolean,
- *   timer?: ReturnType<typeof setTimeout> }} Editor
+ *   atomic: boolean, timer?: ReturnType<typeof setTimeout> }} Editor
  */
 
 /**
@@ -91,7 +91,7 @@ function openEditor(name) {
   /** @type {Editor} */
   const editor = {
     ...{ name, stack: name, file: name ? "" : EXAMPLE_FILE, variables: "", prune: false, plan: null, mistake: "" },
-    ...{ refusal: "", output: [], kept: name ? null : "", isChanged: false, isDeploying: false },
+    ...{ refusal: "", output: [], kept: name ? null : "", isChanged: false, isDeploying: false, atomic: false },
   };
   editors.set(name, editor);
   if (!name) checkLater(editor);
@@ -240,6 +240,19 @@ const planPanel = ({ plan, stack, mistake }) =>
       : h("p", { class: "quiet" }, "…"),
   );
 
+/** @param {Editor} editor @param {"prune" | "atomic"} option @param {string} text */
+const checkbox = (editor, option, text) =>
+  h(
+    "label",
+    { class: "check-line" },
+    h("input", {
+      type: "checkbox",
+      checked: editor[option],
+      onchange: (/** @type {any} */ event) => change(editor, { [option]: event.target.checked }),
+    }),
+    text,
+  );
+
 /**
  * Stays at the bottom of the window, however long the file and its plan are.
  * @param {Editor} editor
@@ -264,16 +277,8 @@ function deployBar(editor) {
       { id: "mistake", class: mistake ? "error" : "quiet", role: "status" },
       mistake || (plan && "The file is valid."),
     ),
-    h(
-      "label",
-      { class: "check-line" },
-      h("input", {
-        type: "checkbox",
-        checked: editor.prune,
-        onchange: (/** @type {any} */ event) => change(editor, { prune: event.target.checked }),
-      }),
-      "Prune objects that are not in the file",
-    ),
+    checkbox(editor, "prune", "Prune objects that are not in the file"),
+    checkbox(editor, "atomic", "Roll back on failure (atomic)"),
     h(
       "div",
       { class: "buttons" },
@@ -299,12 +304,12 @@ function indent(event) {
 
 /** @param {Editor} editor */
 async function deployStack(editor) {
-  const { name, stack, file: text, variables, prune } = editor;
+  const { name, stack, file: text, variables, prune, atomic } = editor;
   Object.assign(editor, { isDeploying: true, output: [], refusal: "" });
   redraw();
   try {
     if (name) await refuseOthersChanges(editor);
-    const answer = await request("POST", "/stack/deploy", { name: stack, text, variables, prune });
+    const answer = await request("POST", "/stack/deploy", { name: stack, text, variables, prune, atomic });
     let error = "";
     const onBytes = splitJsonLines((line) => {
       if (line.say) editor.output.push(line.say);

@@ -9,8 +9,11 @@ import { openDialog } from "./dialog.js";
 import { h } from "./dom.js";
 import { plural, shellQuote } from "./format.js";
 import { iconFor } from "./icons.js";
+import { sourceOfServices } from "./log-source.js";
+import { logView } from "./logs.js";
 import { servicesTable } from "./services.js";
 import { stackEditor } from "./stack-editor.js";
+import { releasesTab } from "./stack-releases.js";
 import { isStopped, stackSwitch } from "./stack-switch.js";
 import { servicesByStack, STACK_LABEL, taskCounts } from "./swarm.js";
 import { table } from "./table.js";
@@ -98,13 +101,19 @@ export function stacksView() {
   ];
 }
 
-/** @param {string} name @param {string} part */
-export function stackView(name, part) {
+/** @param {string} name @param {string} part @param {string} release */
+export function stackView(name, part, release) {
   const isNew = name === "-";
   const known = allStacks().get(name);
   const services = known ?? [];
   const change = stackSwitch(name);
   const base = `#/stacks/${encodeURIComponent(name)}`;
+  const content = () => {
+    if (isNew || part === "file") return stackEditor(isNew ? "" : name);
+    if (part === "releases") return releasesTab(name, release);
+    if (part === "logs" && services.length) return logView(sourceOfServices(services));
+    return servicesTable(services, `stack-${name}`, emptyMessage("This stack has no services."));
+  };
   return [
     h(
       "header",
@@ -126,11 +135,11 @@ export function stackView(name, part) {
     !isNew &&
       tabs(base, part, [
         ["", "Services"],
+        ["releases", "Releases"],
+        ["logs", "Logs"],
         ["file", "File"],
       ]),
-    isNew || part === "file"
-      ? stackEditor(isNew ? "" : name)
-      : servicesTable(services, `stack-${name}`, emptyMessage("This stack has no services.")),
+    content(),
   ];
 }
 

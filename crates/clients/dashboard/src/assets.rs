@@ -86,6 +86,7 @@ files!(
     "stack-editor.js",
     "stack-errors.js",
     "stack-plan.js",
+    "stack-releases.js",
     "stack-switch.js",
     "stacks.js",
     "style.css",

@@ -31,6 +31,8 @@ pub(crate) struct StackRequest {
     variables: String,
     #[serde(default)]
     prune: bool,
+    #[serde(default)]
+    atomic: bool,
 }
 
 /// Whose files and credentials a stack file may use: those of the local user, or none when a team is served.
@@ -44,6 +46,7 @@ impl StackRequest {
             variables: self.variables.clone(),
             authors_config_dir: config.clone(),
             prunes: self.prune,
+            is_atomic: self.atomic,
         }
     }
 }

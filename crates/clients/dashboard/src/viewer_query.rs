@@ -13,6 +13,7 @@ pub(crate) fn parameters(route: &str) -> Vec<&'static str> {
         "GET system/figures" => "container service host now day",
         "GET services" => "status",
         "GET services/*" => "insertDefaults",
+        "GET stacks/*/releases/*" => "after",
         "GET networks/*" => "scope verbose",
         "GET images/json" => "all digests shared-size manifests identity",
         "GET images/**/json" => "manifests platform",

@@ -10,6 +10,7 @@ mod forms;
 mod local_data;
 mod logs;
 mod problems;
+mod releases;
 mod runs;
 mod stacks;
 mod stateful;
@@ -119,6 +120,7 @@ fn a_user_runs_a_swarm_in_a_browser() {
     files::files_of_a_container(&browser, &site);
     stacks::stack(&browser, &site);
     drain(&browser, manager, worker);
+    releases::history_and_rollback(&browser, &site);
 }
 
 #[test]

@@ -65,6 +65,12 @@ impl Planted {
             let running = all.find(|it| it["Status"]["State"] == "running");
             running.cloned().ok_or(tasks.to_string())
         });
+        // Docker's command line creates no release.
+        let path = host.dir.join("stack.yml");
+        std::fs::write(&path, &file).unwrap();
+        let path = path.to_str().unwrap();
+        host.skep(&["stack", "deploy", "--detach=false", "-c", path, "blog"])
+            .ok();
         let text = |at: &str| task.pointer(at).unwrap().as_str().unwrap().to_owned();
         Self {
             image: site.image.clone(),
@@ -84,6 +90,7 @@ impl Planted {
             Some("api/tasks") => self.task.as_str(),
             Some("api/containers") => self.container.as_str(),
             Some("api/images" | "newest") => self.image.as_str(),
+            Some("api/stacks") => "blog",
             Some("api/networks") => "shop_default",
             Some("api/volumes") => "shop_data",
             Some("api/secrets") => "password",
@@ -91,6 +98,7 @@ impl Planted {
             Some("api/certificates") => "shop.test",
             Some(kind) => panic!("add an object for {kind}"),
         };
+        let pattern = pattern.replace("releases/*", "releases/1");
         let path = pattern.replace("**", "*").replace('*', object);
         let mut paths = vec![format!("/{path}")];
         if let Some(rest) = path.strip_prefix("api/") {
