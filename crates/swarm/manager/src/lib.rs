@@ -31,6 +31,7 @@ mod orchestrator;
 mod oversized;
 mod pass;
 mod plugin_records;
+mod pre_deploy;
 mod probes;
 mod problems;
 mod raft;
@@ -69,6 +70,11 @@ pub use unlock::unlock_key;
 pub mod support {
     pub use crate::allocator::ingress_network;
     pub use crate::control::service::{create as create_service, update as update_service};
+    pub use crate::control::service::{remove as remove_service, with_features};
+    pub use crate::control::{config::create as create_config, network::create as create_network};
+    pub use crate::control::{
+        replicated_volume::keep_grown_sizes, secret::create as create_secret,
+    };
     pub use crate::control_error::ControlError;
     pub use crate::endpoints::exposed_port;
     pub use crate::engines::Engines;
@@ -81,6 +87,7 @@ pub mod support {
         Mode, availability, is_dirty, is_down, meets_constraints,
     };
     pub use crate::orchestrator::slot::{SlotKey, is_live, is_over};
+    pub use crate::pre_deploy::{HookStatus, PreDeploy};
     pub use crate::scheduler::feasibility::Feasibility;
     pub use crate::versions::{newest_config, newest_secret, newest_secret_of};
 }

@@ -19,6 +19,7 @@ use crate::dispatcher::{Dispatcher, liveness::Restarts};
 use crate::engines::Engines;
 use crate::leader_part::LeaderPart;
 use crate::metrics::MetricFamily;
+use crate::pre_deploy::PreDeploy;
 use crate::volumes::find_secret;
 
 /// The part of a feature that runs on the leader. It lives as long as the daemon, and keeps what belongs to one term in
@@ -53,6 +54,11 @@ pub trait LeaderService:
 
 /// A feature's part in the transactions of the control API.
 pub trait WriteHooks {
+    /// Only the feature that runs pre-deploy hooks returns something.
+    fn pre_deploy(&self) -> Option<&dyn PreDeploy> {
+        None
+    }
+
     /// Runs before a client's update of a service. With `true` the feature has taken it over, and it is not applied.
     fn intercept_service_update(
         &self,
@@ -199,6 +205,11 @@ impl LeaderServices {
         all.sort();
         all.dedup();
         all
+    }
+
+    pub fn pre_deploy(&self) -> Result<&dyn PreDeploy, ControlError> {
+        let found = self.iter().find_map(|it| it.pre_deploy());
+        found.ok_or_else(|| ControlError::Unimplemented("this manager runs no hooks".to_owned()))
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Arc<dyn LeaderService>> {

@@ -90,6 +90,15 @@ pub struct HookState {
     /// Why the last update was not applied.
     pub failure: Option<String>,
     pub history: History,
+    /// Set if a stack's release has started the last hook. Then `pending` is neither shown nor applied.
+    pub for_release: Option<ReleaseHook>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ReleaseHook {
+    Started,
+    Succeeded,
 }
 
 /// The one-off job of a hook. No other hook of the service starts while it is recorded.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use skep_async_trait::async_trait;
-use skep_manager::support::ControlError;
+use skep_manager::support::{ControlError, PreDeploy};
 use skep_manager::{Diagnostics, LeaderService, ReadHooks, Term, WriteHooks};
 use skep_objects::ONE_OFF_LABEL;
 use skep_objects::problems::Problem;
@@ -34,6 +34,10 @@ impl LeaderService for Jobs {
 }
 
 impl WriteHooks for Jobs {
+    fn pre_deploy(&self) -> Option<&dyn PreDeploy> {
+        Some(&hooks::ReleaseHooks)
+    }
+
     fn intercept_service_update(
         &self,
         tx: &mut Tx,
@@ -72,7 +76,8 @@ impl WriteHooks for Jobs {
 
 impl ReadHooks for Jobs {
     fn has_pending_update(&self, view: &View, service: &str) -> bool {
-        !HookState::load(view, service).is_ok_and(|it| it.pending.is_none())
+        !HookState::load(view, service)
+            .is_ok_and(|it| it.pending.is_none() || it.for_release.is_some())
     }
 
     fn describe_service(&self, view: &View, service: &mut Service) {

@@ -62,6 +62,9 @@ pub fn describe(view: &View, service: &mut Service) {
     let hook = hook_state(view, service);
     let mut time = service.meta.as_ref().and_then(|it| it.updated_at);
     let (state, message) = if let (Some(PendingSpec(spec)), Some(job)) = (hook.pending, hook.job) {
+        if hook.for_release.is_some() {
+            return;
+        }
         service.previous_spec = service.spec.replace(spec).filter(|_| !hook.is_first);
         // Docker's CLI reads once which iteration it has to wait for.
         if !hook.is_first

@@ -1,5 +1,6 @@
 //! Pre-deploy hooks: keeps a client's spec aside until its hook has succeeded.
 
+mod for_release;
 mod run;
 
 use skep_manager::support::{ControlError, Hold, hold_back_image, update_service};
@@ -9,6 +10,7 @@ use skep_objects::swarmkit::{Service, ServiceSpec, UpdateServiceRequest};
 use skep_objects::{PRE_DEPLOY_ENTRYPOINT_LABEL, PRE_DEPLOY_LABEL};
 use skep_store::{StoreObject as _, Tx};
 
+pub use self::for_release::ReleaseHooks;
 pub use self::run::advance;
 use crate::records::{HookState, PendingSpec, ServiceRecord as _};
 use crate::settings::{Hook, labels_of};
@@ -45,6 +47,9 @@ pub fn intercept(tx: &mut Tx, stored: &Service, request: &UpdateServiceRequest) 
     else {
         return Ok(false);
     };
+    if state.for_release.is_some() && state.pending.is_some() {
+        return for_release::check_update(stored, request).map(|()| false);
+    }
     // Versions begin again in a swarm that was restored from a backup.
     if version.index < state.min_version.min(stored.version()) {
         return Err(ControlError::OutOfSequence);
@@ -72,6 +77,7 @@ pub fn intercept(tx: &mut Tx, stored: &Service, request: &UpdateServiceRequest) 
         job.is_outdated |= !is_same;
     }
     state.failure = None;
+    state.for_release.take_if(|_| needs_hook);
     let is_intercepted = needs_hook || is_rollback || state.is_first;
     state.pending = needs_hook.then(|| PendingSpec(spec.clone()));
     if needs_hook {

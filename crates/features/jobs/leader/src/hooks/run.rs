@@ -13,7 +13,7 @@ use skep_store::{StoreObject as _, Tx, View};
 
 use super::{announce, save};
 use crate::one_off::{self, Purpose};
-use crate::records::{HookJob, HookState, PendingSpec, ServiceRecord as _};
+use crate::records::{HookJob, HookState, PendingSpec, ReleaseHook, ServiceRecord as _};
 use crate::settings::{Hook, labels_of};
 use crate::step::{Result, Step};
 use crate::{schedules, tasks};
@@ -226,6 +226,8 @@ fn conclude(
     } else if let Some(PendingSpec(spec)) = state.pending.take() {
         if failure.is_some() {
             state.failure = Some(format!("the pre-deploy hook {}", message.trim_end()));
+        } else if let Some(result) = &mut state.for_release {
+            *result = ReleaseHook::Succeeded;
         } else if let Err(error) = apply(&mut tx.dry_run(), service, &spec) {
             state.failure = Some(format!("it was refused after its pre-deploy hook: {error}"));
         } else {

@@ -39,13 +39,23 @@ pub fn update(
             is_intercepted || feature.intercept_service_update(tx, &stored, &request)?;
     }
     if !is_intercepted {
-        super::update(tx, request)?;
-        features
-            .iter()
-            .try_for_each(|it| it.on_service_change(tx, &stored.id, Some(&stored)))?;
+        update_now(tx, features, request)?;
     }
     let service = Some(described(tx, features, &stored.id)?);
     Ok(UpdateServiceResponse { service })
+}
+
+/// An update that no feature may intercept.
+pub fn update_now(
+    tx: &mut Tx,
+    features: &LeaderServices,
+    request: UpdateServiceRequest,
+) -> Answer<()> {
+    let stored = find(tx, &request.service_id)?.clone();
+    super::update(tx, request)?;
+    features
+        .iter()
+        .try_for_each(|it| it.on_service_change(tx, &stored.id, Some(&stored)))
 }
 
 /// Returns a service by id, with defaults filled in if the request asks for them.
