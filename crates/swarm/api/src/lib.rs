@@ -10,6 +10,7 @@ mod operation;
 pub mod query;
 mod route;
 pub mod secret_variables;
+pub mod task_output;
 pub mod tunnel;
 pub mod upload;
 mod version;

@@ -60,25 +60,3 @@ pub fn remove_unassigned(tx: &mut Tx, service: &str) -> Result<(), TxError> {
     let ids: Vec<String> = waiting.map(|it| it.id.clone()).collect();
     ids.iter().try_for_each(|id| tx.remove_task(id).map(drop))
 }
-
-/// The task's output without the lines of its secrets.
-pub fn mask_secrets(view: &View, task: &Task, output: &str) -> String {
-    /// A shorter line, such as a brace, is also in other text.
-    const MIN_LENGTH: usize = 4;
-    let references = task
-        .spec
-        .iter()
-        .filter_map(|it| it.container_spec())
-        .flat_map(|it| &it.secrets);
-    let texts = references
-        .filter_map(|it| str::from_utf8(&view.secret(&it.secret_id)?.spec.as_ref()?.data).ok());
-    let mut lines: Vec<&str> = texts
-        .flat_map(str::lines)
-        .map(str::trim)
-        .filter(|it| it.len() >= MIN_LENGTH)
-        .collect();
-    lines.sort_by_key(|it| std::cmp::Reverse(it.len()));
-    lines
-        .into_iter()
-        .fold(output.to_owned(), |text, line| text.replace(line, "***"))
-}

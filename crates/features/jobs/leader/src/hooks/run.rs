@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use skep_api::task_output::mask_secrets;
 use skep_manager::rejections::{MAX_ATTEMPTS, RETRY_DELAY, has_never_started};
 use skep_manager::support::{ControlError, Hold, create_service, update_service};
 use skep_objects::go_duration;
@@ -145,7 +146,7 @@ pub fn advance(
     if has_ended || job.has_timed_out && is_unreachable && !job.is_lost {
         let log = task
             .as_ref()
-            .and_then(|it| Some(tasks::mask_secrets(tx, it, logs.get(&it.id)?)));
+            .and_then(|it| Some(mask_secrets(tx, it, logs.get(&it.id)?)));
         if let Some(task) = &task
             && log.is_none()
             && exists

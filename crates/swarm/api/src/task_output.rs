@@ -1,0 +1,61 @@
+//! The last lines of a task's output, for messages about its failure.
+
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use http::Method;
+use skep_client::CliError;
+use skep_objects::swarmkit::Task;
+use skep_store::View;
+
+use crate::daemon::Program;
+
+const LOG_TIMEOUT: Duration = Duration::from_secs(10);
+const MAX_LINES: usize = 20;
+/// They are stored with each run or release in a history.
+const MAX_LOG_BYTES: usize = 4 << 10;
+
+/// The end of a task's output, or why it cannot be read. It returns within seconds.
+pub async fn last_lines(program: &dyn Program, task: &str) -> String {
+    let read = tokio::time::timeout(LOG_TIMEOUT, read_log(program, task)).await;
+    let read = read.unwrap_or_else(|_| Err(CliError::new("its node does not answer")));
+    read.unwrap_or_else(|error| format!("(its output cannot be read: {})", error.reason().trim()))
+}
+
+async fn read_log(program: &dyn Program, task: &str) -> Result<String, CliError> {
+    let path = format!("/tasks/{task}/logs?stdout=1&stderr=1&tail={MAX_LINES}");
+    let bytes = program
+        .client()?
+        .stream(Method::GET, &path, &[], None)
+        .await?;
+    let (mut frames, mut end) = (skep_client::frames(bytes, false), Vec::new());
+    while let Some(frame) = frames.next().await {
+        end.extend(frame?.bytes);
+        end.drain(..end.len().saturating_sub(MAX_LOG_BYTES));
+    }
+    // The text ends up in messages, which must not control a terminal.
+    Ok(String::from_utf8_lossy(&end)
+        .replace(|it: char| it.is_control() && !matches!(it, '\n' | '\t'), ""))
+}
+
+/// The task's output without the lines of its secrets.
+pub fn mask_secrets(view: &View, task: &Task, output: &str) -> String {
+    /// A shorter line, such as a brace, is also in other text.
+    const MIN_LENGTH: usize = 4;
+    let references = task
+        .spec
+        .iter()
+        .filter_map(|it| it.container_spec())
+        .flat_map(|it| &it.secrets);
+    let texts = references
+        .filter_map(|it| str::from_utf8(&view.secret(&it.secret_id)?.spec.as_ref()?.data).ok());
+    let mut lines: Vec<&str> = texts
+        .flat_map(str::lines)
+        .map(str::trim)
+        .filter(|it| it.len() >= MIN_LENGTH)
+        .collect();
+    lines.sort_by_key(|it| std::cmp::Reverse(it.len()));
+    lines
+        .into_iter()
+        .fold(output.to_owned(), |text, line| text.replace(line, "***"))
+}
