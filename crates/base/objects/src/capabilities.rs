@@ -17,17 +17,20 @@ pub enum Capability {
     LocalData,
     /// Secret variables, one-off tasks, hooks and schedules.
     Operations,
+    /// Releases of stacks.
+    Releases,
     /// The `skep.http.*` labels that restrict access to a route.
     RouteProtections,
     /// The routes below `/system/upgrade`.
     Upgrade,
 }
 
-const NAMES: [(Capability, &str); 6] = [
+const NAMES: [(Capability, &str); 7] = [
     (Capability::AddedSubnets, "added-subnets"),
     (Capability::BoundPorts, "bound-ports"),
     (Capability::LocalData, "local-data"),
     (Capability::Operations, "operations"),
+    (Capability::Releases, "releases"),
     (Capability::RouteProtections, "route-protections"),
     (Capability::Upgrade, "upgrade"),
 ];
@@ -59,7 +62,7 @@ impl Capability {
             Self::Operations | Self::Upgrade => labels.contains_key(OPERATIONS_LABEL),
             // 0f2f22c3 was the first to report this version of Docker.
             Self::RouteProtections => labels.contains_key(DATA_PATH_LABEL) && major() >= Some(29),
-            Self::BoundPorts | Self::LocalData => false,
+            Self::BoundPorts | Self::LocalData | Self::Releases => false,
         }
     }
 }

@@ -18,6 +18,7 @@ pub const ALL: &[&dyn Feature] = &[
     &skep_jobs::JobsFeature,
     &skep_proxy_leader::ProxyFeature,
     &skep_replication_leader::ReplicationFeature,
+    &skep_releases::ReleasesFeature,
     &skep_upgrade::UpgradeFeature,
     &skep_backup::api::BackupFeature,
     &skep_csi_leader::CsiFeature,

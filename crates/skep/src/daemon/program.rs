@@ -2,9 +2,13 @@
 
 use std::sync::{Arc, OnceLock, Weak};
 
-use skep_api::{ApiError, Call, Daemon, Program, Response, Result, Settings, lookup::Search};
+use skep_api::{
+    ApiError, Call, ChangeKind, Daemon, Program, Response, Result, ServiceChange, Settings,
+    lookup::Search,
+};
 use skep_async_trait::async_trait;
 use skep_client::{CliError, Client};
+use skep_objects::{api::service::ServiceSpec, swarmkit::Service};
 
 use crate::http::{Api, audit, cluster, server};
 use crate::observe::Facts;
@@ -20,6 +24,11 @@ impl OwnProgram {
     /// `None` while the daemon starts.
     pub(super) fn api(&self) -> Option<Arc<Api>> {
         self.api.get().and_then(Weak::upgrade)
+    }
+
+    fn own_call(&self, call: Call) -> Result<Call<Api>> {
+        let starting = || ApiError::unavailable("the daemon is starting");
+        Ok(call.with(self.api().ok_or_else(starting)?))
     }
 }
 
@@ -44,9 +53,18 @@ impl Program for OwnProgram {
         audit::record(&root, ("skep".into(), "leader".into()), what, result).await;
     }
 
+    async fn admit(
+        &self,
+        call: Call,
+        kind: ChangeKind,
+        spec: ServiceSpec,
+        current: Option<Service>,
+    ) -> Result<ServiceChange> {
+        cluster::admission::admit(self.own_call(call)?, kind, spec, current).await
+    }
+
     async fn forward(&self, call: Call, node: &str, path: &str) -> Result<Response> {
-        let starting = || ApiError::unavailable("the daemon is starting");
-        cluster::engines::forward(call.with(self.api().ok_or_else(starting)?), node, path).await
+        cluster::engines::forward(self.own_call(call)?, node, path).await
     }
 
     async fn volume_node(&self, api: &Daemon, name: &str, among: Search) -> Result<Option<String>> {

@@ -8,6 +8,7 @@ use skep_client::{CliError, Client};
 use skep_engine::Engine;
 use skep_image::{Images, RegistryAuth};
 use skep_node::SwarmNode;
+use skep_objects::{api::service::ServiceSpec, swarmkit::Service};
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
 
@@ -15,6 +16,7 @@ use crate::call::Response;
 use crate::control::Manager;
 use crate::error::{ApiError, Result};
 use crate::lookup::Search;
+use crate::service_change::{ChangeKind, ServiceChange};
 
 /// A request, by default within the route of a feature.
 pub type Call<A = Daemon> = crate::call::Call<A>;
@@ -30,6 +32,15 @@ pub trait Program: Debug + Send + Sync {
 
     /// Records an action that the leader took by itself.
     async fn audit(&self, what: String, result: String);
+
+    /// Checks and completes a spec as the creation or update of a service does.
+    async fn admit(
+        &self,
+        call: Call,
+        kind: ChangeKind,
+        spec: ServiceSpec,
+        current: Option<Service>,
+    ) -> Result<ServiceChange>;
 
     /// Passes a request on to a node. `path` has the query, and no version.
     async fn forward(&self, call: Call, node: &str, path: &str) -> Result<Response>;

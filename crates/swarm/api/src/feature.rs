@@ -8,12 +8,13 @@ use skep_async_trait::async_trait;
 use skep_engine::Engine;
 use skep_manager::LeaderService;
 use skep_node::{Finding, SwarmNode};
-use skep_objects::swarmkit::{ClusterSpec, SecretSpec, Service, ServiceSpec};
+use skep_objects::swarmkit::{ClusterSpec, SecretSpec};
 use skep_supervisor::Supervisor;
 
 use crate::daemon::{Call, Daemon, Program};
 use crate::error::Result;
 use crate::route::Route;
+use crate::service_change::ServiceChange;
 
 /// A feature with routes. The `admit` methods run on the manager that the client has asked, and may refuse its request.
 #[async_trait]
@@ -46,26 +47,6 @@ pub trait Feature: Debug + Sync {
     async fn findings(&self, _daemon: &Daemon) -> Vec<Finding> {
         Vec::new()
     }
-}
-
-/// A service's spec on its way to the leader.
-#[derive(Debug)]
-pub struct ServiceChange {
-    pub kind: ChangeKind,
-    pub spec: ServiceSpec,
-    /// The stored service, unless the spec creates one.
-    pub current: Option<Service>,
-    /// For the client.
-    pub warnings: Vec<String>,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ChangeKind {
-    Apply,
-    /// The leader restores the previous spec, whatever the client has sent.
-    Rollback,
-    /// Viewers may ask for it, so it changes nothing, and contacts neither a registry nor a worker.
-    DryRun,
 }
 
 /// Collects what the features register.

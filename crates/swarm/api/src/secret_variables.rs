@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use skep_objects::labels::STACK;
 use skep_objects::secret_variables::{PREFIX, name_of, split};
 use skep_objects::swarmkit::secret_reference::Target;
-use skep_objects::swarmkit::{FileTarget, ListSecretsRequest, SecretReference, ServiceSpec};
+use skep_objects::swarmkit::{
+    FileTarget, ListSecretsRequest, Secret, SecretReference, ServiceSpec,
+};
 use skep_objects::{SECRET_VARIABLES_LABEL, go_bool};
 use skep_store::StoreObject as _;
 
@@ -16,6 +18,21 @@ use crate::error::{ApiError, Result};
 /// A reference that the client has sent back keeps its version, so that scaling replaces no task.
 pub async fn resolve(
     manager: &Manager,
+    spec: &mut ServiceSpec,
+    current: Option<&ServiceSpec>,
+) -> Result<()> {
+    let container = spec.task.as_ref().and_then(|it| it.container_spec());
+    let mut secrets = Vec::new();
+    if container.is_some_and(|it| it.env.iter().any(|it| split(it).is_some())) {
+        // From the leader: this manager may not yet have a secret that was just created.
+        secrets = ask!(manager, list_secrets, ListSecretsRequest::default())?.secrets;
+    }
+    resolve_among(&Vec::from_iter(&secrets), spec, current)
+}
+
+/// The same with secrets that the caller has.
+pub fn resolve_among(
+    secrets: &[&Secret],
     spec: &mut ServiceSpec,
     current: Option<&ServiceSpec>,
 ) -> Result<()> {
@@ -36,17 +53,13 @@ pub async fn resolve(
     let mut wanted: BTreeMap<&str, &str> =
         variables.map(|(variable, name)| (name, variable)).collect();
     wanted.retain(|name, _| setting != Some(false) && !literals.contains(name));
-    if wanted.is_empty() {
-        return Ok(());
-    }
-    // From the leader: this manager may not yet have a secret that was just created.
-    let secrets = ask!(manager, list_secrets, ListSecretsRequest::default())?.secrets;
     for (name, variable) in wanted {
         if let Some(kept) = given.iter().find(|it| name_of(it) == Some(name)) {
             container.secrets.push(kept.clone());
             continue;
         }
-        let newest = |name: &str| skep_manager::support::newest_secret_of(secrets.iter(), name);
+        let newest =
+            |name: &str| skep_manager::support::newest_secret_of(secrets.iter().copied(), name);
         let secret = stack
             .and_then(|stack| newest(&format!("{stack}_{name}")))
             .or_else(|| newest(name));

@@ -1,11 +1,9 @@
 //! The replicated state of a service's schedule and of its hook. Times are seconds since 1970.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-use prost::Message as _;
 use serde::{Deserialize, Serialize};
 use skep_objects::jobs::{Run, RunResult};
 use skep_objects::swarmkit::ServiceSpec;
+pub use skep_store::records::Protobuf as PendingSpec;
 use skep_store::records::{Json, Record};
 use skep_store::{Event, Tx, TxError, View};
 
@@ -81,7 +79,7 @@ impl ServiceRecord for ScheduleState {
 #[serde(default)]
 pub struct HookState {
     /// Applied when its hook has succeeded.
-    pub pending: Option<PendingSpec>,
+    pub pending: Option<PendingSpec<ServiceSpec>>,
     /// The service has no tasks yet, because no hook has succeeded.
     pub is_first: bool,
     /// A client that has read an older version of the service has not seen the last change of `pending`.
@@ -124,26 +122,4 @@ impl Record for HookState {
 
 impl ServiceRecord for HookState {
     const PREFIX: &str = "hook/";
-}
-
-/// Stored as its protobuf encoding, in base64.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
-pub struct PendingSpec(pub ServiceSpec);
-
-impl From<PendingSpec> for String {
-    fn from(spec: PendingSpec) -> Self {
-        STANDARD.encode(spec.0.encode_to_vec())
-    }
-}
-
-impl TryFrom<String> for PendingSpec {
-    type Error = String;
-
-    fn try_from(text: String) -> Result<Self, String> {
-        let bytes = STANDARD.decode(text).map_err(|it| it.to_string())?;
-        ServiceSpec::decode(bytes.as_slice())
-            .map(Self)
-            .map_err(|it| it.to_string())
-    }
 }

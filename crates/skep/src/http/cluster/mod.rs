@@ -2,7 +2,7 @@
 //! manager on this host, which forwards requests to the leader.
 
 pub mod addresses;
-mod admission;
+pub mod admission;
 mod backup;
 mod configs;
 pub mod engines;

@@ -89,4 +89,6 @@ const METHODS: &[Method] = &[
     Method { service: "skep.v1.Probes", name: "Examine", allowed: AllowedCallers::Managers, forwarding: Forwarding::Always, streams_in: false },
     Method { service: "skep.v1.Promotions", name: "Begin", allowed: AllowedCallers::Managers, forwarding: Forwarding::Always, streams_in: false },
     Method { service: "skep.v1.Quorum", name: "Messages", allowed: AllowedCallers::Managers, forwarding: Forwarding::Never, streams_in: true },
+    Method { service: "skep.v1.Releases", name: "List", allowed: AllowedCallers::Managers, forwarding: Forwarding::Always, streams_in: false },
+    Method { service: "skep.v1.Releases", name: "Submit", allowed: AllowedCallers::Managers, forwarding: Forwarding::Always, streams_in: false },
 ];

@@ -4,6 +4,7 @@
 //! decoded, or has a newer version, is an error: it is never taken for missing, overwritten or removed.
 
 mod encoding;
+mod protobuf;
 
 use std::sync::Arc;
 
@@ -13,6 +14,7 @@ use skep_objects::records::{check_version, stored_version};
 use skep_objects::swarmkit::{Annotations, Extension, Resource, StoreSnapshot};
 
 pub use self::encoding::{Content, Empty, Encoding, Json};
+pub use self::protobuf::Protobuf;
 use crate::{Event, Object, StoreObject as _, Tx, TxError, View};
 
 /// The label of a resource that has its record's version.

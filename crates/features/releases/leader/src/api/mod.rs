@@ -1,0 +1,219 @@
+//! Registers the feature, with its routes.
+
+mod admission;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use skep_api::Role::{Operator, Viewer};
+use skep_api::{
+    ApiError, Call, ChangeKind, Feature, Program, Response, Result, Route, Setup, call, task_output,
+};
+use skep_async_trait::async_trait;
+use skep_objects::capabilities::Capability;
+use skep_objects::convert::service::from_spec;
+use skep_objects::swarmkit::NodeRole;
+use skep_release::{Accepted, Release, ReleaseRequest, State};
+use skep_rpc::skep_v1::releases_client::ReleasesClient;
+use skep_store::records::Record as _;
+use tonic::{Code, Status};
+
+use crate::event_loop::TaskOutput;
+use crate::messages::{Action, Query, Submission};
+use crate::records::Progress;
+use crate::service::Releases;
+use crate::specs;
+
+const ROUTES: &[Route] = &[
+    Route::unaudited("GET stacks/kept-objects", Viewer, |call, _| {
+        Box::pin(async move { kept_objects(&call) })
+    }),
+    Route::unaudited("GET stacks/*/releases", Viewer, |call, stack| {
+        Box::pin(async move { call::ok(&list(&call, stack, None).await?) })
+    }),
+    Route::unaudited("GET stacks/*/releases/*", Viewer, |call, path| {
+        Box::pin(inspect(call, path))
+    }),
+    Route::unaudited("GET stacks/*/releases/*/services", Viewer, |call, path| {
+        Box::pin(async move { services(&call, path) })
+    }),
+    Route::audited(
+        "POST stacks/*/releases",
+        Operator,
+        |it| format!("deployed the stack {}", it.name),
+        |call, stack| Box::pin(deploy(call, stack)),
+    ),
+    Route::audited(
+        "POST stacks/*/check",
+        Operator,
+        |it| format!("checked a release of the stack {}", it.name),
+        |call, stack| Box::pin(check(call, stack)),
+    ),
+    Route::audited(
+        "POST stacks/*/rollback",
+        Operator,
+        |it| format!("rolled back the stack {}", it.name),
+        |call, stack| Box::pin(roll_back(call, stack)),
+    ),
+];
+
+#[derive(Debug)]
+pub struct ReleasesFeature;
+
+impl Feature for ReleasesFeature {
+    fn routes(&self) -> &'static [Route] {
+        ROUTES
+    }
+
+    fn register(&self, setup: &mut Setup) {
+        setup.add_leader(Releases::new(setup.program.clone()));
+    }
+}
+
+#[async_trait]
+impl TaskOutput for Arc<dyn Program> {
+    async fn last_lines(&self, task: &str) -> String {
+        task_output::last_lines(&**self, task).await
+    }
+}
+
+async fn deploy(mut call: Call, stack: &str) -> Result<Response> {
+    let request = call.json().await?;
+    call.audit(format!("deployed the stack {stack}"));
+    require_support(&call)?;
+    let (deployment, warnings) = admission::services(&call, ChangeKind::Apply, request).await?;
+    submit(&call, stack, Action::Deploy(deployment), warnings).await
+}
+
+async fn check(mut call: Call, stack: &str) -> Result<Response> {
+    let mut request: ReleaseRequest = call.json().await?;
+    require_support(&call)?;
+    let objects = admission::new_objects(&mut request)?;
+    let (deployment, warnings) = admission::services(&call, ChangeKind::DryRun, request).await?;
+    submit(&call, stack, Action::Check(deployment, objects), warnings).await
+}
+
+async fn roll_back(mut call: Call, stack: &str) -> Result<Response> {
+    let request = call.json_or_default().await?;
+    call.audit(format!("rolled back the stack {stack}"));
+    require_support(&call)?;
+    submit(&call, stack, Action::RollBack(request), Vec::new()).await
+}
+
+/// Any manager may become the leader, and an older one would not continue a release.
+fn require_support(call: &Call) -> Result<()> {
+    call.api.manager()?;
+    let view = call.api.swarm.view()?;
+    let mut older = view
+        .nodes()
+        .filter(|it| it.role() == NodeRole::Manager && it.lacks(Capability::Releases));
+    match older.find_map(|it| it.description.as_ref()) {
+        Some(node) => Err(ApiError::not_implemented(format!(
+            "the manager {} does not support releases of stacks",
+            node.hostname
+        ))),
+        None => Ok(()),
+    }
+}
+
+async fn submit(
+    call: &Call,
+    stack: &str,
+    action: Action,
+    warnings: Vec<String>,
+) -> Result<Response> {
+    let text = serde_json::to_vec(&Submission {
+        stack: stack.to_owned(),
+        action,
+    })
+    .map_err(internal)?;
+    let answer = ReleasesClient::new(call.api.leader()?).submit(text).await;
+    call::ok(&Accepted {
+        number: serde_json::from_slice(answer.map_err(explain)?.get_ref()).map_err(internal)?,
+        warnings,
+    })
+}
+
+async fn list(call: &Call, stack: &str, number: Option<u64>) -> Result<Vec<Release>> {
+    call.api.manager()?;
+    let query = Query {
+        stack: stack.to_owned(),
+        number,
+        after_lines: call.query.strict("after")?,
+    };
+    let text = serde_json::to_vec(&query).map_err(internal)?;
+    let answer = ReleasesClient::new(call.api.leader()?).list(text).await;
+    serde_json::from_slice(answer.map_err(explain)?.get_ref()).map_err(internal)
+}
+
+async fn inspect(call: Call, path: &str) -> Result<Response> {
+    let (stack, number) = split(path)?;
+    let found = list(&call, stack, Some(number)).await?.pop();
+    call::ok(&found.ok_or_else(|| no_release(path))?)
+}
+
+fn services(call: &Call, path: &str) -> Result<Response> {
+    let ((stack, number), view) = (split(path)?, call.api.swarm.view()?);
+    let all = Progress::of_stack(&view, stack).map_err(internal)?;
+    let found = all
+        .iter()
+        .find(|it| it.release.number == number)
+        .ok_or_else(|| no_release(path))?;
+    let all = found.specs(&view).map_err(internal)?;
+    call::ok(&Vec::from_iter(
+        all.iter().map(|it| from_spec(&specs::normalized(it))),
+    ))
+}
+
+/// The ids of the secrets and configs that rollbacks need. Clients leave them when they remove old versions.
+fn kept_objects(call: &Call) -> Result<Response> {
+    let (view, mut ids) = (call.api.swarm.view()?, BTreeSet::new());
+    for progress in Progress::all(&view) {
+        let progress = progress.map_err(internal)?;
+        if progress.release.state == State::Failed {
+            continue;
+        }
+        for container in progress
+            .specs(&view)
+            .map_err(internal)?
+            .iter()
+            .filter_map(specs::container)
+        {
+            ids.extend(container.secrets.iter().map(|it| it.secret_id.clone()));
+            ids.extend(container.configs.iter().map(|it| it.config_id.clone()));
+        }
+    }
+    call::ok(&ids)
+}
+
+/// Reads `STACK/NUMBER`.
+fn split(path: &str) -> Result<(&str, u64)> {
+    let parts = path
+        .rsplit_once('/')
+        .and_then(|it| Some((it.0, it.1.parse().ok()?)));
+    parts.ok_or_else(|| no_release(path))
+}
+
+fn no_release(path: &str) -> ApiError {
+    ApiError::not_found(format!("no such release: {path}"))
+}
+
+fn internal(error: impl std::fmt::Display) -> ApiError {
+    ApiError::internal(error.to_string())
+}
+
+fn explain(status: Status) -> ApiError {
+    let message = status.message().to_owned();
+    match status.code() {
+        Code::Unimplemented if message.is_empty() => {
+            ApiError::not_implemented("the leader does not support releases of stacks")
+        }
+        Code::Aborted | Code::Cancelled | Code::DeadlineExceeded | Code::Unknown => {
+            ApiError::unavailable(message)
+        }
+        _ => ApiError {
+            message,
+            ..status.into()
+        },
+    }
+}

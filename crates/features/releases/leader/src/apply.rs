@@ -1,0 +1,140 @@
+//! The changes that a release makes to one service. The check and the rollout both use them.
+
+use skep_manager::LeaderServices;
+use skep_manager::support::{ControlError, remove_service, with_features};
+use skep_objects::swarmkit::update_status::UpdateState;
+use skep_objects::swarmkit::{
+    CreateServiceRequest, RemoveServiceRequest, Service, ServiceSpec, UpdateServiceRequest,
+};
+use skep_store::{StoreObject as _, Tx};
+
+use crate::records::{Progress, Result};
+use crate::specs::{self, exclusive_resources, normalized};
+
+pub struct Applier<'a> {
+    pub tx: &'a mut Tx,
+    pub features: &'a LeaderServices,
+    pub progress: &'a mut Progress,
+}
+
+impl Applier<'_> {
+    /// A new service is created for it, and gets no tasks yet.
+    pub fn start_hook(&mut self, spec: &ServiceSpec) -> Result<()> {
+        let name = specs::name(spec);
+        let id = match self.tx.service_by_name(name) {
+            Some(stored) => stored.id.clone(),
+            None => self.create(spec)?,
+        };
+        self.progress
+            .log(format!("Running the pre-deploy hook of {name}"));
+        let started = self.features.pre_deploy()?.start(self.tx, &id, spec);
+        started.map_err(|it| failed("deploy", name, &it))
+    }
+
+    /// Gives the service its spec, and runs no hook.
+    pub fn apply(&mut self, spec: &ServiceSpec) -> Result<()> {
+        let name = specs::name(spec);
+        let id = match self.tx.service_by_name(name).cloned() {
+            Some(stored) => {
+                self.update(&stored, spec)
+                    .map_err(|it| failed("update", name, &it))?;
+                stored.id.clone()
+            }
+            None => self.create(spec)?,
+        };
+        self.features.pre_deploy()?.finish(self.tx, &id)
+    }
+
+    pub fn remove(&mut self, name: &str) -> Result<()> {
+        self.progress.removals.remove(name);
+        if let Some(service_id) = self.tx.service_by_name(name).map(|it| it.id.clone()) {
+            remove_service(self.tx, self.features, &RemoveServiceRequest { service_id })?;
+            self.progress.log(format!("Removing service {name}"));
+            self.progress.release.changed.push(name.to_owned());
+        }
+        Ok(())
+    }
+
+    fn create(&mut self, spec: &ServiceSpec) -> Result<String> {
+        self.remove_predecessors(None, spec)?;
+        let (name, request) = (
+            specs::name(spec),
+            CreateServiceRequest {
+                spec: Some(spec.clone()),
+            },
+        );
+        let created = with_features::create(self.tx, self.features, request)
+            .map_err(|it| failed("create", name, &it))?;
+        self.progress.log(format!("Creating service {name}"));
+        self.progress.release.changed.push(name.to_owned());
+        Ok(created.service.unwrap_or_default().id)
+    }
+
+    fn update(&mut self, stored: &Service, spec: &ServiceSpec) -> Result<()> {
+        self.remove_predecessors(stored.spec.as_ref(), spec)?;
+        let (name, old, mut spec) = (
+            stored.name(),
+            stored.spec.clone().unwrap_or_default(),
+            spec.clone(),
+        );
+        spec.task.get_or_insert_default().force_update =
+            old.task.as_ref().map_or(0, |it| it.force_update);
+        let request = UpdateServiceRequest {
+            service_id: stored.id.clone(),
+            service_version: stored.meta.as_ref().and_then(|it| it.version),
+            spec: Some(spec),
+            ..UpdateServiceRequest::default()
+        };
+        // The control API completes a spec, so only its result can be compared.
+        let mut trial = self.tx.dry_run();
+        with_features::update_now(&mut trial, self.features, request.clone())?;
+        let new = trial
+            .service(&stored.id)
+            .and_then(|it| it.spec.clone())
+            .unwrap_or_default();
+        // An unchanged service keeps its previous spec, which `service rollback` restores.
+        if new != old || is_paused(stored) || specs::runs_on_update(&new) {
+            with_features::update_now(self.tx, self.features, request)?;
+        }
+        let release = &mut self.progress.release;
+        // It was created for its hook.
+        if release.changed.iter().any(|it| it == name) {
+            return Ok(());
+        }
+        release
+            .log
+            .push(format!("Updating service {name} (id: {})", stored.id));
+        release.log.extend(specs::notable_changes(&old, &new));
+        release
+            .changed
+            .extend((normalized(&new) != normalized(&old)).then(|| name.to_owned()));
+        Ok(())
+    }
+
+    /// Pruned services stay until the hooks have succeeded, except those whose port or volume is needed before.
+    fn remove_predecessors(&mut self, old: Option<&ServiceSpec>, new: &ServiceSpec) -> Result<()> {
+        let taken = &exclusive_resources(Some(new)) - &exclusive_resources(old);
+        for name in self.progress.removals.clone() {
+            let spec = self
+                .tx
+                .service_by_name(&name)
+                .and_then(|it| it.spec.as_ref());
+            if !exclusive_resources(spec).is_disjoint(&taken) {
+                self.remove(&name)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+pub fn is_paused(service: &Service) -> bool {
+    let state = service.update_status.as_ref().map(|it| it.state());
+    matches!(
+        state,
+        Some(UpdateState::Paused | UpdateState::RollbackPaused)
+    )
+}
+
+fn failed(verb: &str, name: &str, error: &ControlError) -> ControlError {
+    ControlError::Invalid(format!("failed to {verb} service {name}: {error}"))
+}

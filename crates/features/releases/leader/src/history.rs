@@ -1,0 +1,159 @@
+//! Adds, ends and removes the releases of a stack, and finds the last good one.
+
+use std::collections::BTreeMap;
+
+use skep_manager::support::keep_images;
+use skep_release::{Release, State};
+use skep_store::records::{NamedRecord as _, Protobuf, Record as _};
+use skep_store::{StoreObject as _, Tx, TxError, View};
+
+use crate::health::Health;
+use crate::records::{Entry, Progress, Result, Specs};
+use crate::specs::{self, normalized, services_of};
+
+const KEPT_RELEASES: usize = 10;
+
+/// Stores a release under the next number.
+pub fn add(tx: &mut Tx, progress: &mut Progress, all: &Specs) -> Result<()> {
+    let earlier = Progress::of_stack(tx, &progress.stack)?;
+    progress.release.number = earlier.first().map_or(1, |it| it.release.number + 1);
+    progress.release.created = tx.now().seconds;
+    progress.put(tx)?;
+    all.put_as(tx, &progress.specs_name())?;
+    keep_images(tx, &progress.name(), &Vec::from_iter(all.iter()))?;
+    if earlier.len() >= KEPT_RELEASES {
+        // Neither repeated nor failed deployments may displace the target of a rollback.
+        let good = earlier
+            .iter()
+            .find(|it| it.is_good())
+            .map(|it| it.release.number);
+        let candidates = earlier
+            .iter()
+            .skip(1)
+            .filter(|it| Some(it.release.number) != good);
+        if let Some(oldest) =
+            candidates.min_by_key(|it| (!it.release.changed.is_empty(), it.release.number))
+        {
+            remove(tx, oldest)?;
+        }
+    }
+    Ok(())
+}
+
+pub fn remove(tx: &mut Tx, progress: &Progress) -> std::result::Result<(), TxError> {
+    keep_images(tx, &progress.name(), &[])?;
+    Specs::remove_named(tx, &progress.specs_name())?;
+    progress.remove(tx)
+}
+
+pub fn end(
+    tx: &mut Tx,
+    progress: &mut Progress,
+    state: State,
+    error: String,
+) -> std::result::Result<(), TxError> {
+    let release = &mut progress.release;
+    (release.state, release.error, release.finished) = (state, error, Some(tx.now().seconds));
+    progress.final_versions = versions(tx, &progress.stack);
+    progress.steps.clear();
+    progress.put(tx)
+}
+
+fn versions(view: &View, stack: &str) -> BTreeMap<String, u64> {
+    let all = services_of(view, stack);
+    all.map(|it| (it.id.clone(), it.spec_version.unwrap_or_default().index))
+        .collect()
+}
+
+/// Whether no client has updated the stack since this release ended. An automatic rollback lowers a version.
+pub fn is_untouched_since(view: &View, progress: &Progress) -> bool {
+    let now = versions(view, &progress.stack);
+    now.iter()
+        .all(|(id, version)| progress.final_versions.get(id) >= Some(version))
+}
+
+/// The specs that the services have now, with the dependencies of the last release.
+pub fn current_specs(view: &View, stack: &str) -> Result<Specs> {
+    let last = Progress::of_stack(view, stack)?
+        .first()
+        .map(|it| it.specs(view));
+    let mut last = last.transpose()?.unwrap_or_default();
+    let services = services_of(view, stack).map(|it| {
+        let depends_on = last
+            .services
+            .remove(it.name())
+            .map(|it| it.depends_on)
+            .unwrap_or_default();
+        let spec = Protobuf(it.spec.clone().unwrap_or_default());
+        (it.name().to_owned(), Entry { spec, depends_on })
+    });
+    Ok(Specs {
+        services: services.collect(),
+    })
+}
+
+/// Records a working stack that other commands have deployed or changed, so that a rollback can return to it.
+pub fn add_current(tx: &mut Tx, stack: &str, current: &Specs) -> Result<()> {
+    let earlier = Progress::of_stack(tx, stack)?;
+    let is_partial = |it: &Progress| it.release.state == State::Failed || !it.release.is_applied;
+    let is_up = |it: Health| it.up >= it.wanted;
+    if current.services.is_empty()
+        || earlier
+            .first()
+            .is_some_and(|it| is_partial(it) && is_untouched_since(tx, it))
+        || !services_of(tx, stack).all(|it| it.job_status.is_some() || is_up(Health::of(tx, it)))
+    {
+        return Ok(());
+    }
+    if let Some(good) = earlier.iter().find(|it| it.is_good())
+        && is_deployed(tx, stack, &good.specs(tx)?)
+    {
+        return Ok(());
+    }
+    let release = Release {
+        state: State::Succeeded,
+        description: "found running".to_owned(),
+        finished: Some(tx.now().seconds),
+        changed: current.services.keys().cloned().collect(),
+        is_applied: true,
+        ..Release::default()
+    };
+    add(
+        tx,
+        &mut Progress {
+            stack: stack.to_owned(),
+            release,
+            ..Progress::default()
+        },
+        current,
+    )
+}
+
+/// Jobs that run on each update do not count, because a rollback leaves them as they are.
+fn is_deployed(view: &View, stack: &str, all: &Specs) -> bool {
+    let runs = |spec| {
+        view.service_by_name(specs::name(spec))
+            .is_some_and(|it| specs::runs(it, spec))
+    };
+    all.iter().all(|it| specs::runs_on_update(it) || runs(it))
+        && services_of(view, stack).all(|it| all.services.contains_key(it.name()))
+}
+
+pub fn is_same(one: &Specs, other: &Specs) -> bool {
+    one.iter().map(normalized).eq(other.iter().map(normalized))
+}
+
+/// The newest good release, except the one that is deployed if the last deployment has succeeded.
+pub fn last_good<'a>(view: &View, releases: &'a [Progress]) -> Result<Option<&'a Progress>> {
+    let mut deployed = None;
+    if let Some(newest) = releases.first().filter(|it| it.is_good()) {
+        deployed = Some(newest.specs(view)?).filter(|it| is_deployed(view, &newest.stack, it));
+    }
+    for good in releases.iter().filter(|it| it.is_good()) {
+        let all = good.specs(view)?;
+        if !deployed.as_ref().is_some_and(|it| is_same(it, &all)) {
+            return Ok(Some(good));
+        }
+    }
+    Ok(None)
+}

@@ -1,0 +1,23 @@
+//! Releases of stacks: the leader checks all specs of a deployment together, stores them, and applies them in order.
+//!
+//! **Invariants.** A stack has at most one running release. A step is recorded in the transaction that takes it, so a
+//! new leader neither repeats nor loses it.
+
+mod api;
+mod apply;
+mod check;
+mod event_loop;
+mod health;
+mod history;
+pub mod messages;
+mod plan;
+mod records;
+mod rollout;
+mod server;
+mod service;
+mod specs;
+mod submit;
+
+pub use api::ReleasesFeature;
+pub use event_loop::TaskOutput;
+pub use service::Releases;

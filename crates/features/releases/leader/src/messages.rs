@@ -1,0 +1,44 @@
+//! What a manager's API sends to the leader.
+
+use serde::{Deserialize, Serialize};
+use skep_objects::swarmkit::{ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec};
+use skep_release::{Dependencies, Options, RollbackRequest};
+use skep_store::records::Protobuf;
+
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Submission {
+    pub stack: String,
+    pub action: Action,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub enum Action {
+    Deploy(Deployment),
+    /// Changes nothing.
+    Check(Deployment, NewObjects),
+    RollBack(RollbackRequest),
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Deployment {
+    pub options: Options,
+    /// Without dependencies, a service keeps those of the last release.
+    pub services: Vec<(Protobuf<ServiceSpec>, Option<Dependencies>)>,
+}
+
+/// What the client creates between the check and the deployment.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct NewObjects {
+    pub networks: Vec<Protobuf<NetworkSpec>>,
+    pub secrets: Vec<Protobuf<SecretSpec>>,
+    pub configs: Vec<Protobuf<ConfigSpec>>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Query {
+    pub stack: String,
+    /// All releases by default.
+    pub number: Option<u64>,
+    /// Waits some seconds for that release to end, or to have more lines in its log.
+    pub after_lines: Option<usize>,
+}

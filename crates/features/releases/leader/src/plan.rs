@@ -1,0 +1,97 @@
+//! Orders a release: what the hooks depend on, the hooks, and then the other services.
+
+use std::collections::BTreeSet;
+
+use skep_manager::support::ControlError;
+use skep_release::Condition;
+use skep_store::View;
+
+use crate::health::Health;
+use crate::records::{Result, Specs, Stage, Step};
+use crate::specs;
+
+/// The steps for these services, each with its first stage. Dependencies on other services are dropped.
+pub fn steps(view: &View, all: &Specs, services: Vec<(String, Stage)>) -> Result<Vec<Step>> {
+    let names: BTreeSet<_> = services.iter().map(|it| it.0.clone()).collect();
+    let steps = services.into_iter().map(|(service, stage)| {
+        let mut depends_on = all
+            .services
+            .get(&service)
+            .map(|it| it.depends_on.clone())
+            .unwrap_or_default();
+        depends_on.retain(|it, _| names.contains(it));
+        Step {
+            service,
+            stage,
+            depends_on,
+            precedes_hooks: false,
+            tasks_up: 0,
+            spec_version: 0,
+        }
+    });
+    let mut steps = sorted(steps.collect())?;
+    let implied = implied_dependencies(view, all, &steps)?;
+    for step in steps
+        .iter_mut()
+        .filter(|it| it.stage == Stage::NeedsHook && it.depends_on.is_empty())
+    {
+        step.depends_on
+            .extend(implied.iter().map(|it| (it.clone(), Condition::Started)));
+    }
+    let (mut steps, mut needed) = (sorted(steps)?, BTreeSet::new());
+    for step in steps.iter_mut().rev() {
+        step.precedes_hooks = needed.contains(&step.service);
+        if step.precedes_hooks || step.stage == Stage::NeedsHook {
+            needed.extend(step.depends_on.keys().cloned());
+        }
+    }
+    Ok(steps)
+}
+
+/// What a hook without `depends_on` may need, such as a new database: the services that do not run yet. Jobs and
+/// services with the image of a hook are left out, and so are those that depend on them.
+fn implied_dependencies(view: &View, all: &Specs, steps: &[Step]) -> Result<Vec<String>> {
+    let mut images = BTreeSet::new();
+    for step in steps.iter().filter(|it| it.stage == Stage::NeedsHook) {
+        images.insert(specs::image(all.of(&step.service)?));
+    }
+    let (mut later, mut implied) = (BTreeSet::new(), Vec::new());
+    for Step {
+        service,
+        depends_on,
+        ..
+    } in steps
+    {
+        let spec = all.of(service)?;
+        if images.contains(&specs::image(spec)) || depends_on.keys().any(|it| later.contains(it)) {
+            later.insert(service);
+        } else if !specs::is_job(spec)
+            && view
+                .service_by_name(service)
+                .is_none_or(|it| Health::of(view, it).up == 0)
+        {
+            implied.push(service.clone());
+        }
+    }
+    Ok(implied)
+}
+
+/// Each step after those that it depends on, and otherwise in the given order.
+fn sorted(mut left: Vec<Step>) -> Result<Vec<Step>> {
+    let (mut steps, mut placed) = (Vec::new(), BTreeSet::new());
+    while let Some(first) = left.first() {
+        let next = left
+            .iter()
+            .position(|it| it.depends_on.keys().all(|it| placed.contains(it)));
+        let cycle = || {
+            ControlError::Invalid(format!(
+                "the dependencies of service {} have a cycle",
+                first.service
+            ))
+        };
+        let step = left.remove(next.ok_or_else(cycle)?);
+        placed.insert(step.service.clone());
+        steps.push(step);
+    }
+    Ok(steps)
+}

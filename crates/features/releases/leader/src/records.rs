@@ -1,0 +1,140 @@
+//! The two records of a release: its specs, which never change, and its progress.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+use skep_manager::support::ControlError;
+use skep_objects::swarmkit::ServiceSpec;
+use skep_release::{Dependencies, Options, Release, State};
+use skep_store::records::{Json, NamedRecord, Protobuf, Record};
+use skep_store::{TxError, View};
+
+pub type Result<T> = std::result::Result<T, ControlError>;
+
+/// All services that the stack has after a release, by name.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Specs {
+    pub services: BTreeMap<String, Entry>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Entry {
+    pub spec: Protobuf<ServiceSpec>,
+    pub depends_on: Dependencies,
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Progress {
+    pub stack: String,
+    pub release: Release,
+    pub options: Options,
+    /// The services that it applies, each after those that it depends on.
+    pub steps: Vec<Step>,
+    /// The services that it still has to remove.
+    pub removals: BTreeSet<String>,
+    /// The stack had no services before.
+    pub is_first: bool,
+    /// The hooks of earlier deployments have ended.
+    pub has_begun: bool,
+    /// In milliseconds since 1970.
+    pub progressed_at: i64,
+    /// The spec versions of the stack's services when it ended.
+    pub final_versions: BTreeMap<String, u64>,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Step {
+    pub service: String,
+    pub stage: Stage,
+    /// The other steps that it waits for.
+    pub depends_on: Dependencies,
+    /// A hook depends on it, so it does not wait for the release's hooks.
+    pub precedes_hooks: bool,
+    /// The highest number of its new tasks that were up. A higher one counts as progress.
+    pub tasks_up: u64,
+    /// The version that its spec got. A lower one means a rollback.
+    pub spec_version: u64,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Stage {
+    NeedsHook,
+    HookRuns,
+    Waiting,
+    Applied,
+    Ready,
+}
+
+impl Record for Specs {
+    const KIND: &str = "skep.release-specs";
+    type Encoding = Json;
+}
+
+impl Record for Progress {
+    const KIND: &str = "skep.release";
+    type Encoding = Json;
+}
+
+impl NamedRecord for Progress {
+    fn name(&self) -> String {
+        format!("{}{}", prefix(&self.stack), self.release.number)
+    }
+}
+
+/// Names of records ignore case, and names of stacks may have any character.
+pub fn prefix(stack: &str) -> String {
+    format!("release/{}/", hex::encode(stack))
+}
+
+impl Progress {
+    /// The releases of a stack, the newest first.
+    pub fn of_stack(view: &View, stack: &str) -> std::result::Result<Vec<Self>, TxError> {
+        let mut all = Self::with_id_prefix(view, &prefix(stack))?;
+        all.sort_by_key(|it| std::cmp::Reverse(it.release.number));
+        Ok(all)
+    }
+
+    pub fn running(view: &View, stack: &str) -> std::result::Result<Option<Self>, TxError> {
+        Ok(Self::of_stack(view, stack)?
+            .into_iter()
+            .find(Self::is_running))
+    }
+
+    pub fn is_running(&self) -> bool {
+        self.release.state == State::Running
+    }
+
+    pub fn is_good(&self) -> bool {
+        self.release.state == State::Succeeded && self.release.rolled_back_by.is_none()
+    }
+
+    pub fn specs_name(&self) -> String {
+        format!("specs-of-{}", self.name())
+    }
+
+    pub fn specs(&self, view: &View) -> Result<Specs> {
+        let name = self.specs_name();
+        let found = Specs::get(view, &name).map_err(TxError::from)?;
+        found.ok_or_else(|| ControlError::not_found("record", &name))
+    }
+
+    /// Appends a line to the log, unless that has it already.
+    pub fn log(&mut self, line: String) {
+        if !self.release.log.contains(&line) {
+            self.release.log.push(line);
+        }
+    }
+}
+
+impl Specs {
+    pub fn of(&self, service: &str) -> Result<&ServiceSpec> {
+        let found = self.services.get(service).map(|it| &it.spec.0);
+        found.ok_or_else(|| ControlError::not_found("service", service))
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = &ServiceSpec> {
+        self.services.values().map(|it| &it.spec.0)
+    }
+}

@@ -1,0 +1,345 @@
+//! Takes the next step of a running release, or decides that it has failed. Times are milliseconds since 1970.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use skep_manager::LeaderServices;
+use skep_manager::support::HookStatus;
+use skep_objects::swarmkit::Task;
+use skep_objects::swarmkit::update_status::UpdateState;
+use skep_release::{Condition, PROGRESS_TIMEOUT_SECONDS, State};
+use skep_store::records::NamedRecord as _;
+use skep_store::{Tx, View};
+
+use crate::apply::{Applier, is_paused};
+use crate::health::{self, Health, created_at, millis, update_periods};
+use crate::records::{Progress, Result, Specs, Stage, Step};
+use crate::{history, specs};
+
+/// A service that has failed so often since the release's last progress is not waiting for another one.
+const MAX_FAILURES: u64 = 3;
+/// For a pull, a copy of a volume, or a job.
+const BUSY_TIMEOUT_MS: i64 = 60 * 60 * 1000;
+/// Keeps a transaction small.
+const MAX_CHANGES: usize = 20;
+
+#[derive(Debug)]
+pub enum Next {
+    /// Until an event of the stack, or this time.
+    Wait(i64),
+    Fail(Failure),
+}
+
+#[derive(Debug)]
+pub struct Failure {
+    pub text: String,
+    /// Its last lines are added to the text.
+    pub task: Option<Arc<Task>>,
+}
+
+pub struct Rollout<'a> {
+    pub features: &'a LeaderServices,
+    pub specs: &'a Specs,
+    pub progress: Progress,
+    /// When this leader took the release over. A time without a leader is no lack of progress.
+    pub resumed_at: i64,
+    /// Of the services that have their new specs.
+    pub health: BTreeMap<String, Health>,
+}
+
+impl Failure {
+    fn of(text: String, task: Option<&Arc<Task>>) -> Self {
+        let text = task
+            .map(|it| format!("{text}: {}", health::cause(it)))
+            .unwrap_or(text);
+        Self {
+            text,
+            task: task.cloned(),
+        }
+    }
+}
+
+impl Rollout<'_> {
+    pub fn advance(mut self, tx: &mut Tx) -> Result<Next> {
+        let (now, before) = (millis(tx.now()), self.progress.steps.clone());
+        let mut steps = before.clone();
+        for step in &mut steps {
+            if let Some(failure) = self.observe(tx, step, now)? {
+                return Ok(Next::Fail(failure));
+            }
+        }
+        self.progress.steps = steps;
+        if self.may_begin(tx)? {
+            self.take_steps(tx, now)?;
+        }
+        if self.progress.steps != before {
+            self.progress.progressed_at = now;
+        }
+        let (steps, is_pruned) = (&self.progress.steps, self.progress.removals.is_empty());
+        if is_pruned
+            && !self.progress.release.is_applied
+            && steps.iter().all(|it| it.stage >= Stage::Applied)
+        {
+            self.progress.release.is_applied = true;
+            self.progress.log(format!(
+                "Release {} is applied",
+                self.progress.release.number
+            ));
+        }
+        if is_pruned && self.progress.steps.iter().all(|it| self.is_ready(it, now)) {
+            history::end(tx, &mut self.progress, State::Succeeded, String::new())?;
+            return Ok(Next::Wait(now));
+        }
+        self.progress.put(tx)?;
+        Ok(self.judge(now, self.progress.steps != before))
+    }
+
+    /// A service that was ready may have failed while the release waited for others.
+    fn is_ready(&self, step: &Step, now: i64) -> bool {
+        self.health
+            .get(&step.service)
+            .is_some_and(|it| it.is_ready(now))
+    }
+
+    /// Updates the step from its hook and its tasks. Returns a failure that waiting cannot end.
+    fn observe(&mut self, view: &View, step: &mut Step, now: i64) -> Result<Option<Failure>> {
+        let name = &step.service;
+        let fail = |why: &str, task| Ok(Some(Failure::of(format!("service {name}: {why}"), task)));
+        if matches!(step.stage, Stage::NeedsHook | Stage::Waiting) {
+            return Ok(None);
+        }
+        let Some(service) = view.service_by_name(name) else {
+            return fail("it was removed", None);
+        };
+        if step.stage == Stage::HookRuns {
+            match self.features.pre_deploy()?.status(view, &service.id)? {
+                HookStatus::Running => {}
+                // The hook has waited for the dependencies.
+                HookStatus::Succeeded => {
+                    (step.stage, step.depends_on) = (Stage::Waiting, BTreeMap::new())
+                }
+                HookStatus::Failed(why) => return fail(&why, None),
+            }
+            return Ok(None);
+        }
+        let version = service.spec_version.unwrap_or_default().index;
+        let status = service.update_status.clone().unwrap_or_default();
+        if version < step.spec_version {
+            let undone = view
+                .tasks_by_service(&service.id)
+                .filter(|it| it.spec_version.is_some_and(|it| it.index > version));
+            let failed =
+                undone.filter(|it| it.status.as_ref().is_some_and(|it| !it.err.is_empty()));
+            return fail(
+                "service update rolled back",
+                failed.max_by_key(|it| created_at(it)),
+            );
+        }
+        if !specs::runs(service, self.specs.of(name)?) {
+            return fail("another client has updated it", None);
+        }
+        let health = Health::of(view, service);
+        if is_paused(service) {
+            let culprit = health
+                .culprit()
+                .filter(|_| status.state() == UpdateState::Paused);
+            let why = culprit.map_or(format!("service update paused: {}", status.message), |_| {
+                "service update paused".to_owned()
+            });
+            return Ok(Some(Failure::of(format!("service {name}: {why}"), culprit)));
+        }
+        step.tasks_up = step.tasks_up.max(health.up);
+        if step.stage == Stage::Applied && health.is_ready(now) {
+            step.stage = Stage::Ready;
+            let result = if health.completed > 0 {
+                "completed"
+            } else {
+                "converged"
+            };
+            self.progress.log(format!("Service {name} {result}"));
+        }
+        self.health.insert(name.clone(), health);
+        Ok(None)
+    }
+
+    /// Two migrations must not run at once.
+    fn may_begin(&mut self, tx: &Tx) -> Result<bool> {
+        if self.progress.has_begun {
+            return Ok(true);
+        }
+        for name in self.specs.services.keys() {
+            if let Some(service) = tx.service_by_name(name)
+                && self.features.pre_deploy()?.status(tx, &service.id)? == HookStatus::Running
+            {
+                self.progress
+                    .log(format!("Waiting for an earlier pre-deploy hook of {name}"));
+                return Ok(false);
+            }
+        }
+        (self.progress.has_begun, self.progress.progressed_at) = (true, millis(tx.now()));
+        Ok(true)
+    }
+
+    fn take_steps(&mut self, tx: &mut Tx, now: i64) -> Result<()> {
+        let have_hooks_passed = self
+            .progress
+            .steps
+            .iter()
+            .all(|it| it.stage >= Stage::Waiting);
+        let mut due = Vec::new();
+        for (index, step) in self.progress.steps.clone().into_iter().enumerate() {
+            let is_next = step.stage == Stage::NeedsHook
+                || step.stage == Stage::Waiting && (have_hooks_passed || step.precedes_hooks);
+            if is_next && self.are_dependencies_met(&step, now) {
+                due.push((index, step));
+            }
+        }
+        let removals = self.progress.removals.clone();
+        let mut applier = Applier {
+            tx,
+            features: self.features,
+            progress: &mut self.progress,
+        };
+        if have_hooks_passed && !removals.is_empty() {
+            return removals
+                .iter()
+                .take(MAX_CHANGES)
+                .try_for_each(|it| applier.remove(it));
+        }
+        for (index, mut step) in due.into_iter().take(MAX_CHANGES) {
+            let spec = self.specs.of(&step.service)?;
+            let old = applier
+                .tx
+                .service_by_name(&step.service)
+                .and_then(|it| it.spec.as_ref());
+            let may_free_ports = old.is_some_and(|it| it.endpoint != spec.endpoint);
+            step.stage = match step.stage {
+                Stage::NeedsHook => applier.start_hook(spec).map(|()| Stage::HookRuns)?,
+                _ => applier.apply(spec).map(|()| Stage::Applied)?,
+            };
+            let version = applier
+                .tx
+                .service_by_name(&step.service)
+                .and_then(|it| it.spec_version);
+            step.spec_version = version.unwrap_or_default().index;
+            applier.progress.steps[index] = step;
+            // The allocator has to free them before the next service can take them.
+            if may_free_ports {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn are_dependencies_met(&mut self, step: &Step, now: i64) -> bool {
+        let mut are_met = true;
+        for (name, &condition) in &step.depends_on {
+            let Some(health) = self.health.get(name) else {
+                are_met = false;
+                continue;
+            };
+            // A hook gets one attempt, so a database without a health check gets the monitoring period to start. A
+            // service that fails may be waiting for the hook's own service.
+            let is_met = match (step.stage, condition) {
+                (Stage::NeedsHook, Condition::Started) => {
+                    health.is_ready(now) || health.up == 0 && !health.failed.is_empty()
+                }
+                _ => health.fulfills(condition),
+            };
+            if !is_met {
+                self.progress
+                    .log(format!("Waiting for service {name} {}", condition.goal()));
+                are_met = false;
+            }
+        }
+        are_met
+    }
+
+    /// Whether the release keeps waiting, and for how long.
+    fn judge(&self, now: i64, has_progressed: bool) -> Next {
+        let Progress {
+            steps,
+            progressed_at,
+            ..
+        } = &self.progress;
+        let unready = Vec::from_iter(self.health.iter().filter(|it| !it.1.is_ready(now)));
+        let hook = steps.iter().find(|it| it.stage == Stage::HookRuns);
+        let is_failing = |it: &Health| {
+            let recent = it
+                .failed
+                .iter()
+                .filter(|it| created_at(it) >= *progressed_at)
+                .count();
+            it.has_given_up
+                || it.up < it.wanted && recent as u64 >= MAX_FAILURES * (it.wanted - it.up)
+        };
+        if let Some((name, health)) = unready.first()
+            && hook.is_none()
+            && !has_progressed
+            && unready.iter().all(|it| is_failing(it.1))
+        {
+            let how = if health.has_given_up {
+                "has failed and is not restarted"
+            } else {
+                "keeps failing"
+            };
+            return Next::Fail(Failure::of(
+                format!("service {name} {how}"),
+                health.culprit(),
+            ));
+        }
+        let since = self.resumed_at.max(*progressed_at);
+        let (start, timeout) = match self.progress.options.timeout_seconds {
+            Some(seconds) => (
+                (self.progress.release.created + 1) * 1000,
+                i64::from(seconds) * 1000,
+            ),
+            // Hooks have their own timeouts.
+            None if hook.is_some() || !self.progress.has_begun => (now, BUSY_TIMEOUT_MS),
+            None if unready.iter().any(|it| it.1.is_busy) => (since, BUSY_TIMEOUT_MS),
+            None => {
+                let pause = self
+                    .specs
+                    .iter()
+                    .map(update_periods)
+                    .map(|it| it.0.saturating_add(it.1))
+                    .max();
+                (
+                    since.saturating_add(pause.unwrap_or(0)),
+                    i64::from(PROGRESS_TIMEOUT_SECONDS) * 1000,
+                )
+            }
+        };
+        let deadline = start.saturating_add(timeout);
+        if now < deadline {
+            let stable = unready
+                .iter()
+                .map(|it| it.1.stable_at)
+                .filter(|it| *it > now);
+            return Next::Wait(stable.fold(deadline, i64::min));
+        }
+        let slowest = unready
+            .iter()
+            .find(|it| it.1.culprit().is_some())
+            .or(unready.first());
+        let waiting = steps
+            .iter()
+            .find(|it| it.stage < Stage::Applied)
+            .map_or("", |it| &it.service);
+        let (what, task) = match (hook, slowest) {
+            (Some(step), _) => (
+                format!("the pre-deploy hook of {} did not end", step.service),
+                None,
+            ),
+            (_, Some((name, health))) => (
+                format!("service {name} did not become ready"),
+                health.culprit(),
+            ),
+            _ => (format!("service {waiting} was not deployed"), None),
+        };
+        Next::Fail(Failure::of(
+            format!("{what} within {}s", timeout / 1000),
+            task,
+        ))
+    }
+}

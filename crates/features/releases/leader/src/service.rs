@@ -1,0 +1,126 @@
+//! Plugs releases into the manager.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use skep_async_trait::async_trait;
+use skep_manager::support::LeaderPart;
+use skep_manager::{Diagnostics, LeaderService, ReadHooks, Sessions, Term, WriteHooks};
+use skep_objects::problems::{Level, Problem, Subject};
+use skep_objects::swarmkit::Service;
+use skep_release::State;
+use skep_rpc::skep_v1::releases_server::ReleasesServer;
+use skep_store::records::{Record as _, UnreadableRecord};
+use skep_store::{StoreObject as _, Tx, TxError, View};
+use skep_supervisor::{ServiceError, StatusHandle};
+use tonic::service::RoutesBuilder;
+
+use crate::event_loop::{self, TaskOutput};
+use crate::records::{Progress, Specs};
+use crate::server::Server;
+use crate::{history, specs};
+
+/// The leader's service.
+#[derive(Debug)]
+pub struct Releases {
+    term: LeaderPart<Term>,
+    output: Box<dyn TaskOutput>,
+}
+
+impl Releases {
+    pub fn new(output: impl TaskOutput) -> Self {
+        Self {
+            term: LeaderPart::new("the deployment of stacks"),
+            output: Box::new(output),
+        }
+    }
+}
+
+#[async_trait]
+impl LeaderService for Releases {
+    fn name(&self) -> &'static str {
+        "stack releases"
+    }
+
+    fn add_routes(&self, routes: &mut RoutesBuilder, _: &Sessions) {
+        routes.add_service(ReleasesServer::new(Server(self.term.clone())));
+    }
+
+    async fn run(&self, term: &Term, status: &StatusHandle) -> Result<(), ServiceError> {
+        self.term.set(Some(Arc::new(term.clone())));
+        status.succeeded();
+        let work = event_loop::run(term, &*self.output);
+        Ok(term
+            .stop
+            .run_until_cancelled(work)
+            .await
+            .unwrap_or(Ok(()))?)
+    }
+
+    fn end_term(&self) {
+        self.term.set(None);
+    }
+}
+
+impl WriteHooks for Releases {
+    /// `stack rm` of any client stops the running release, and removes the history with the last service.
+    fn on_service_removal(&self, tx: &mut Tx, service: &Service) -> Result<(), TxError> {
+        let Some(stack) = specs::stack(service.spec.as_ref()) else {
+            return Ok(());
+        };
+        let mut releases = Progress::of_stack(tx, stack)?;
+        let Some(newest) = releases.first_mut() else {
+            return Ok(());
+        };
+        if newest.is_running() {
+            if newest.removals.contains(service.name()) {
+                return Ok(());
+            }
+            history::end(
+                tx,
+                newest,
+                State::Failed,
+                format!("service {} was removed", service.name()),
+            )?;
+        }
+        if specs::services_of(tx, stack).all(|it| it.id == service.id) {
+            releases.iter().try_for_each(|it| history::remove(tx, it))?;
+        }
+        Ok(())
+    }
+}
+
+impl ReadHooks for Releases {}
+
+impl Diagnostics for Releases {
+    /// Reports a stack that is half deployed. Failing services and hooks are problems of their own.
+    fn problems(&self, view: &View) -> Vec<Problem> {
+        let mut all = Vec::from_iter(Progress::all(view).flatten());
+        all.sort_by_key(|it| it.release.number);
+        let newest = BTreeMap::from_iter(all.iter().map(|it| (&it.stack, it)));
+        let failed = newest.into_values().filter(|it| {
+            it.release.state == State::Failed
+                && !it.release.changed.is_empty()
+                && history::is_untouched_since(view, it)
+        });
+        let problem = |Progress { stack, release, .. }: &Progress| Problem {
+            level: Level::Bad,
+            check: "services".to_owned(),
+            source: "release".to_owned(),
+            text: format!(
+                "Release {} of stack {stack} failed after it had changed services",
+                release.number
+            ),
+            // Without the task's output, which does not belong in an alert.
+            why: release.error.lines().next().unwrap_or_default().to_owned(),
+            advice: format!("deploy it again, or run `skep stack rollback {stack}`"),
+            about: vec![Subject::new("stacks", stack, stack)],
+            ..Problem::default()
+        };
+        failed.map(problem).collect()
+    }
+
+    fn unreadable_records(&self, view: &View) -> Vec<UnreadableRecord> {
+        [Progress::unreadable(view), Specs::unreadable(view)].concat()
+    }
+}

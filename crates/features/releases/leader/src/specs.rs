@@ -1,0 +1,125 @@
+//! Reads and compares specs of services.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use skep_objects::SCHEDULE_LABEL;
+use skep_objects::jobs::CRONJOB_SCHEDULE;
+use skep_objects::labels::STACK;
+use skep_objects::swarmkit::{ContainerSpec, Service, ServiceSpec, service_spec::Mode};
+use skep_store::View;
+
+pub fn name(spec: &ServiceSpec) -> &str {
+    spec.annotations.as_ref().map_or("", |it| &it.name)
+}
+
+fn label<'a>(spec: &'a ServiceSpec, name: &str) -> Option<&'a str> {
+    Some(spec.annotations.as_ref()?.labels.get(name)?)
+}
+
+pub fn stack(spec: Option<&ServiceSpec>) -> Option<&str> {
+    label(spec?, STACK)
+}
+
+pub fn services_of<'a>(view: &'a View, name: &str) -> impl Iterator<Item = &'a Arc<Service>> {
+    view.services()
+        .filter(move |it| stack(it.spec.as_ref()) == Some(name))
+}
+
+pub fn container(spec: &ServiceSpec) -> Option<&ContainerSpec> {
+    spec.task.as_ref()?.container_spec()
+}
+
+/// Its digest if it has one, because a build gives each service a name of its own.
+pub fn image(spec: &ServiceSpec) -> Option<&str> {
+    container(spec).map(|it| it.image_digest().unwrap_or(&it.image))
+}
+
+pub fn is_job(spec: &ServiceSpec) -> bool {
+    matches!(spec.mode, Some(Mode::ReplicatedJob(_) | Mode::GlobalJob(_)))
+}
+
+pub fn has_schedule(spec: &ServiceSpec) -> bool {
+    label(spec, SCHEDULE_LABEL)
+        .or(label(spec, CRONJOB_SCHEDULE))
+        .is_some()
+}
+
+/// Every update of such a job runs it.
+pub fn runs_on_update(spec: &ServiceSpec) -> bool {
+    is_job(spec) && !has_schedule(spec)
+}
+
+/// The spec without what differs between two deployments of one file.
+pub fn normalized(spec: &ServiceSpec) -> ServiceSpec {
+    let mut spec = spec.clone();
+    let task = spec.task.get_or_insert_default();
+    task.force_update = 0;
+    if let Some(container) = task.container_spec_mut() {
+        (container.pull_options, container.image_resolution) = (None, None);
+    }
+    spec
+}
+
+/// Whether the service has the spec's image, command, variables and files. It may have been scaled or restarted.
+pub fn runs(service: &Service, spec: &ServiceSpec) -> bool {
+    let both = service
+        .spec
+        .as_ref()
+        .and_then(container)
+        .zip(container(spec));
+    both.is_none_or(|both| {
+        let [has, wanted] = [both.0, both.1].map(|it| {
+            (
+                &it.image,
+                &it.command,
+                &it.args,
+                &it.env,
+                &it.secrets,
+                &it.configs,
+            )
+        });
+        has == wanted
+    })
+}
+
+/// The published ports and writable mounts, which a renamed service takes from its predecessor.
+pub fn exclusive_resources(spec: Option<&ServiceSpec>) -> BTreeSet<String> {
+    let ports = spec
+        .iter()
+        .flat_map(|it| &it.endpoint)
+        .flat_map(|it| &it.ports);
+    let ports = ports
+        .filter(|it| it.published_port != 0)
+        .map(|it| format!("port {}", it.published_port));
+    let mounts = spec
+        .and_then(container)
+        .into_iter()
+        .flat_map(|it| &it.mounts);
+    let mounts = mounts.filter(|it| !it.readonly && !it.source.is_empty());
+    ports.chain(mounts.map(|it| it.source.clone())).collect()
+}
+
+/// A line for a changed image, and for each secret that has another version.
+pub fn notable_changes(old: &ServiceSpec, new: &ServiceSpec) -> Vec<String> {
+    let (service, mut lines) = (name(new), Vec::new());
+    let Some((old, new)) = container(old).zip(container(new)) else {
+        return lines;
+    };
+    if old.image != new.image {
+        lines.push(format!(
+            "Image of {service}: {} -> {}",
+            old.image, new.image
+        ));
+    }
+    for secret in &new.secrets {
+        let before = old.secrets.iter().find(|it| it.target == secret.target);
+        if let Some(before) = before.filter(|it| it.secret_id != secret.secret_id) {
+            lines.push(format!(
+                "Secret of {service}: {} -> {}",
+                before.secret_name, secret.secret_name
+            ));
+        }
+    }
+    lines
+}
