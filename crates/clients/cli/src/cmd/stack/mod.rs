@@ -137,6 +137,7 @@ fn load_options(matches: &Matches) -> Result<LoadOptions, CliError> {
         ignores_dotenv: false,
         dialect: Dialect::from_flag(matches.text("dialect"))?,
         prefers_docker: !crate::program::is_skep(),
+        falls_back: crate::program::is_skep(),
         no_interpolation: matches.flag("skip-interpolation"),
         profiles: texts("profile"),
         env_files: texts("env-file"),

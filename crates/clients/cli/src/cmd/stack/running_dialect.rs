@@ -68,6 +68,7 @@ pub(super) fn load(
     }
     let (mut loaded, stack) = match project.load_and(|it| convert(it, name))? {
         (loaded, Ok(stack)) if !running.is_empty() => {
+            refuse_fallback(name, loaded.fallback_reason.as_deref())?;
             infer(project, name, (loaded, stack), running).map(|it| (it.0, Ok(it.1)))?
         }
         new => new,
@@ -77,6 +78,15 @@ pub(super) fn load(
         loaded.warnings.push(DOTENV_WARNING.to_owned());
     }
     Ok((loaded, stack))
+}
+
+/// For a running stack without the label: one new key must not change how the whole file is read.
+pub(super) fn refuse_fallback(name: &str, reason: Option<&str>) -> Result<(), CliError> {
+    reason.map_or(Ok(()), |reason| {
+        Err(CliError::new(format!(
+            "{reason}\n(stack {name} is deployed in Docker's format: correct the file, or deploy it once with --dialect compose)"
+        )))
+    })
 }
 
 fn infer(

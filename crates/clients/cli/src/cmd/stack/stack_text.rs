@@ -28,6 +28,9 @@ const IMAGE_CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 static LOADERS: Semaphore = Semaphore::const_new(2);
 const LOADER_QUEUE_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// The dialect, and the reason if a file with a version is not read in Docker's.
+type Format = (Dialect, Option<String>);
+
 /// A stack's name and its file.
 #[derive(Debug, Clone)]
 pub struct StackText {
@@ -52,7 +55,7 @@ impl StackText {
     }
 
     /// Loads the file on a thread of its own: a large one must not delay the daemon's other work.
-    async fn load(&self) -> Result<(Vec<String>, Stack, Dialect), CliError> {
+    async fn load(&self) -> Result<(Vec<String>, Stack, Format), CliError> {
         let Ok(Ok(permit)) = tokio::time::timeout(LOADER_QUEUE_TIMEOUT, LOADERS.acquire()).await
         else {
             return Err(CliError::new(
@@ -69,11 +72,12 @@ impl StackText {
             .map_err(|error| CliError::new(format!("load stack file: {error}")))?
     }
 
-    fn load_blocking(&self) -> Result<(Vec<String>, Stack, Dialect), CliError> {
+    fn load_blocking(&self) -> Result<(Vec<String>, Stack, Format), CliError> {
         let options = LoadOptions {
             text: Some(self.text.clone()),
             variables: self.variables.clone(),
             stack: Some(self.name.clone()),
+            falls_back: true,
             ..LoadOptions::default()
         };
         let name = checked_name(&self.name)?;
@@ -81,7 +85,7 @@ impl StackText {
             let loaded = load(&options)?;
             let stack = convert(&loaded, name)?;
             let warnings = [loaded.warnings, label_warnings::of_stack(&stack)].concat();
-            Ok((warnings, stack, loaded.dialect))
+            Ok((warnings, stack, (loaded.dialect, loaded.fallback_reason)))
         };
         match self.is_authors_process() {
             true => read(),
@@ -92,14 +96,19 @@ impl StackText {
     /// The stack as it would be deployed, and warnings. Only the text selects the dialect, so that permissions are checked
     /// for the same [`Self::files`] that are deployed.
     async fn prepare(&self, context: &Context) -> Result<(Vec<String>, Stack), CliError> {
-        let (mut warnings, mut stack, dialect) = self.load().await?;
+        let (mut warnings, mut stack, (dialect, fallback_reason)) = self.load().await?;
         manager_only(context).await?;
         external_networks(context, &stack).await?;
         let name = &self.name;
         let running = super::remove::list(context, "/services", &of_stack(name)).await?;
+        let is_compose =
+            running_dialect::is_compose(&running, &running_dialect::service_names(&stack));
+        if !is_compose && !running.is_empty() {
+            running_dialect::refuse_fallback(name, fallback_reason.as_deref())?;
+        }
         if dialect == Dialect::Compose {
             warnings.extend(add_compose_labels(context, name, &mut stack, &running).await?);
-        } else if running_dialect::is_compose(&running, &running_dialect::service_names(&stack)) {
+        } else if is_compose {
             return Err(CliError::new(format!(
                 "stack {name} follows the Compose Specification: remove \"version\" from the file"
             )));

@@ -36,6 +36,8 @@ pub(crate) struct LoadOptions {
     pub dialect: Option<Dialect>,
     /// Without a `dialect`, Docker's rules apply to all files that they accept.
     pub prefers_docker: bool,
+    /// Without a `dialect`, the specification applies to files with a version that Docker's rules reject.
+    pub falls_back: bool,
     /// The name of the stack, if it is known.
     pub stack: Option<String>,
     /// Leaves `$VARIABLES` as they are.
@@ -65,6 +67,8 @@ pub(crate) struct StackFile {
     pub builds: Vec<Build>,
     /// Why the stack cannot work. A new stack is refused, and a running one gets a warning.
     pub defect: Option<String>,
+    /// Why the file is not read in Docker's format, although it has a version.
+    pub fallback_reason: Option<String>,
 }
 
 pub(crate) fn load(options: &LoadOptions) -> Result<StackFile, CliError> {
@@ -150,6 +154,7 @@ fn load_as(
         warnings,
         builds,
         defect,
+        fallback_reason: None,
     })
 }
 

@@ -13,6 +13,8 @@ use crate::error::CliError;
 
 const DOCKER: Dialect = Dialect::Docker { exact: true };
 
+type Attempt<T> = Result<(StackFile, Result<T, CliError>), CliError>;
+
 pub(crate) struct Project<'a> {
     options: &'a LoadOptions,
     sources: Vec<Source>,
@@ -46,7 +48,7 @@ impl<'a> Project<'a> {
     pub(crate) fn load_and<T>(
         &self,
         convert: impl Fn(&StackFile) -> Result<T, CliError>,
-    ) -> Result<(StackFile, Result<T, CliError>), CliError> {
+    ) -> Attempt<T> {
         let attempt = |dialect| {
             self.load_as(dialect, self.options).map(|loaded| {
                 let converted = convert(&loaded);
@@ -57,26 +59,33 @@ impl<'a> Project<'a> {
             .options
             .dialect
             .unwrap_or_else(|| dialect_of(&self.sources));
-        if !self.options.prefers_docker || self.has_dialect_flags() {
-            return attempt(dialect);
-        }
-        if dialect != Dialect::Compose {
-            return attempt(DOCKER);
-        }
-        let refusal = match attempt(DOCKER) {
-            Ok((loaded, Ok(converted))) => match check_image_references(&loaded.file) {
-                Err(error) if !self.options.is_shown => error,
-                Ok(()) | Err(_) => return Ok((loaded, Ok(converted))),
-            },
-            Ok((_, Err(error))) | Err(error) => error,
+        let refusal = |result: &Attempt<T>| {
+            let message = match result {
+                Ok((_, Ok(_))) if self.options.is_shown => return None,
+                Ok((loaded, Ok(_))) => check_image_references(&loaded.file).err()?.message,
+                Ok((_, Err(error))) | Err(error) => error.message.clone(),
+            };
+            // A hint in parentheses would advise what is about to be done.
+            message.split("\n(").next().map(str::to_owned)
         };
-        let (mut loaded, converted) = attempt(Dialect::Compose)?;
-        // A hint in parentheses would advise what has just been done.
-        let reason = refusal.message.split("\n(").next().unwrap_or_default();
+        let has_version = dialect == (Dialect::Docker { exact: false });
+        let (first, falls_back) = match self.options.prefers_docker && !self.has_dialect_flags() {
+            true => (attempt(DOCKER), !has_version),
+            false => (attempt(dialect), has_version && self.options.falls_back),
+        };
+        let Some(reason) = refusal(&first).filter(|_| falls_back) else {
+            return first;
+        };
+        let second = attempt(Dialect::Compose);
+        if has_version && refusal(&second).is_some() {
+            return first;
+        }
+        let (mut loaded, converted) = second?;
         loaded.warnings.push(format!(
-        "WARNING: using the Compose Specification, which reads .env and env_file differently, because \
-         Docker's format rejects the file: {reason}"
-    ));
+            "WARNING: using the Compose Specification, which reads .env and env_file differently, because \
+             Docker's format rejects the file: {reason}"
+        ));
+        loaded.fallback_reason = has_version.then_some(reason);
         Ok((loaded, converted))
     }
 

@@ -279,3 +279,35 @@ fn files_that_docker_refuses_are_accepted_under_its_name() {
         assert!(warnings.concat().contains(warning), "{file}: {warnings:?}");
     }
 }
+
+#[test]
+fn a_version_that_only_compose_accepts_is_read_as_compose() {
+    for (version, keys, is_compose) in [
+        (
+            "3.5",
+            "depends_on: {b: {condition: service_healthy}}",
+            Some(true),
+        ),
+        ("2.4", "user: u", Some(true)),
+        ("3.5", "user: u", Some(false)),
+        ("3.5", "unknown: u", None),
+    ] {
+        let file =
+            format!("version: '{version}'\nservices: {{a: {{image: x, {keys}}}, b: {{image: x}}}}");
+        let files = [("compose.yml", file.as_str())];
+        let options = LoadOptions {
+            falls_back: true,
+            ..LoadOptions::default()
+        };
+        let warnings = loaded(&files, options).ok().map(|it| it.1.concat());
+        assert_eq!(
+            warnings.map(|it| it.contains("using the Compose")),
+            is_compose,
+            "{file}"
+        );
+        assert_eq!(
+            loaded(&files, as_docker()).is_ok(),
+            is_compose == Some(false)
+        );
+    }
+}
