@@ -6,7 +6,9 @@ use serde_json::{Value, json};
 
 use super::budget::Budget;
 use super::{Library, TemplateError, expand, quoted};
-use skep_objects::swarmkit::{ContainerSpec, Mount, NodeDescription, Task, task_spec::Runtime};
+use skep_objects::swarmkit::{
+    Annotations, ContainerSpec, Mount, NodeDescription, Platform, Task, task_spec::Runtime,
+};
 
 /// The kernel's limit.
 const MAX_HOSTNAME_BYTES: usize = 64;
@@ -35,6 +37,53 @@ fn slot(task: &Task) -> String {
         task.node_id.to_string()
     } else {
         task.slot.to_string()
+    }
+}
+
+/// A task and a node with which placeholders are checked before there is a real task.
+pub fn sample() -> (Task, NodeDescription) {
+    let named = |name: &str| {
+        let annotations = Annotations {
+            name: name.to_owned(),
+            ..Annotations::default()
+        };
+        Some(annotations.into())
+    };
+    let task = Task {
+        id: "taskid".to_owned(),
+        service_id: "serviceid".into(),
+        slot: 1,
+        node_id: "nodeid".into(),
+        annotations: named("taskname"),
+        service_annotations: named("servicename"),
+        ..Task::default()
+    };
+    let node = NodeDescription {
+        hostname: "nodeHostname".to_owned(),
+        platform: Some(Platform {
+            os: "os".to_owned(),
+            architecture: "architecture".to_owned(),
+        }),
+        ..NodeDescription::default()
+    };
+    (task, node)
+}
+
+/// Escapes the values in these `NAME=value` entries that are not valid templates, so that they expand to themselves.
+pub fn escape_invalid<'a>(variables: impl Iterator<Item = &'a mut String>) {
+    let (task, node) = sample();
+    let context = TaskContext {
+        task: &task,
+        node: &node,
+        payload: None,
+    };
+    let budget = Budget::new();
+    for entry in variables.filter(|it| it.contains("{{")) {
+        if let Some((name, value)) = entry.split_once('=')
+            && context.expand_within(value, &budget).is_err()
+        {
+            *entry = format!("{name}={}", value.replace("{{", r#"{{"{{"}}"#));
+        }
     }
 }
 

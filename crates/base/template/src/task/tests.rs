@@ -189,3 +189,26 @@ fn the_texts_of_a_container_share_one_limit() {
     let error = expand(20).unwrap_err();
     assert!(error.contains("exceeded maximum template work"), "{error}");
 }
+
+#[test]
+fn an_escaped_value_expands_to_itself() {
+    let (task, node) = super::sample();
+    let context = TaskContext {
+        task: &task,
+        node: &node,
+        payload: None,
+    };
+    for text in [
+        "A={{ title }}",
+        "A={{.Name}} {{{x}}}",
+        "A=p{{w",
+        "A={{.Task.Slot}}",
+    ] {
+        let mut entry = text.to_owned();
+        super::escape_invalid(std::iter::once(&mut entry));
+        assert_eq!(
+            context.expand(&entry).unwrap(),
+            text.replace("{{.Task.Slot}}", "1")
+        );
+    }
+}

@@ -20,6 +20,7 @@ pub(super) use self::environment::environment_map;
 use self::files::files;
 use self::networks::networks;
 use super::depends::{Condition, conditions, order};
+use super::dialect::Dialect;
 use super::dotenv::Variables;
 use super::external_objects::external_name;
 use super::limits::check_name;
@@ -174,7 +175,22 @@ pub(crate) fn convert(loaded: &StackFile, stack: &str) -> Result<Stack, CliError
             converted.waits.insert(parts.dns_name(&name), waits);
         }
     }
+    if loaded.dialect == Dialect::Compose {
+        escape_variables(&mut converted.services);
+    }
     Ok(converted)
+}
+
+/// Compose has no placeholders, so braces in a variable are usually meant for the application.
+fn escape_variables(specs: &mut [Value]) {
+    let lists = specs.iter_mut().filter_map(|it| {
+        it.pointer_mut("/TaskTemplate/ContainerSpec/Env")?
+            .as_array_mut()
+    });
+    skep_template::task::escape_invalid(lists.flatten().filter_map(|it| match it {
+        Value::String(entry) => Some(entry),
+        _ => None,
+    }));
 }
 
 /// A service without a mode becomes a job if others wait for its completion.

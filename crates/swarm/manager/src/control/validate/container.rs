@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use skep_objects::{
     reference::Reference,
-    swarmkit::{Annotations, ContainerSpec, Mount, NodeDescription, Platform, Task},
+    swarmkit::{ContainerSpec, Mount},
 };
-use skep_template::task::TaskContext;
+use skep_template::task::{TaskContext, sample};
 
 use super::{Validation, health::validate_health_check, references, refuse};
 
@@ -35,27 +35,7 @@ fn validate_image(image: &str) -> Validation {
 
 /// Checks that placeholders expand. If they do not, every node refuses the task.
 fn validate_placeholders(container: &ContainerSpec) -> Validation {
-    let named = |name: &str| {
-        let annotations = Annotations::named(name);
-        Some(annotations.into())
-    };
-    let task = Task {
-        id: "taskid".to_owned(),
-        service_id: "serviceid".into(),
-        slot: 1,
-        node_id: "nodeid".into(),
-        annotations: named("taskname"),
-        service_annotations: named("servicename"),
-        ..Task::default()
-    };
-    let node = NodeDescription {
-        hostname: "nodeHostname".to_owned(),
-        platform: Some(Platform {
-            os: "os".to_owned(),
-            architecture: "architecture".to_owned(),
-        }),
-        ..NodeDescription::default()
-    };
+    let (task, node) = sample();
     let context = TaskContext {
         task: &task,
         node: &node,
