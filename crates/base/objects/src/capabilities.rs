@@ -13,6 +13,8 @@ pub enum Capability {
     AddedSubnets,
     /// Ports on one address of the node.
     BoundPorts,
+    /// Project files and one-shot services.
+    Compose,
     /// Reports and moves of local volumes.
     LocalData,
     /// Secret variables, one-off tasks, hooks and schedules.
@@ -25,9 +27,10 @@ pub enum Capability {
     Upgrade,
 }
 
-const NAMES: [(Capability, &str); 7] = [
+const NAMES: [(Capability, &str); 8] = [
     (Capability::AddedSubnets, "added-subnets"),
     (Capability::BoundPorts, "bound-ports"),
+    (Capability::Compose, "compose"),
     (Capability::LocalData, "local-data"),
     (Capability::Operations, "operations"),
     (Capability::Releases, "releases"),
@@ -62,7 +65,7 @@ impl Capability {
             Self::Operations | Self::Upgrade => labels.contains_key(OPERATIONS_LABEL),
             // 0f2f22c3 was the first to report this version of Docker.
             Self::RouteProtections => labels.contains_key(DATA_PATH_LABEL) && major() >= Some(29),
-            Self::BoundPorts | Self::LocalData | Self::Releases => false,
+            Self::BoundPorts | Self::Compose | Self::LocalData | Self::Releases => false,
         }
     }
 }

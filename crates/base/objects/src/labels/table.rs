@@ -62,6 +62,10 @@ table! {
         DATA_LABEL = "skep.data", [Service], data_sources, "", "",
             "Volumes and host paths that exist on one node only, with commas or as a JSON array. All tasks run on that node";
     }
+    "Compose projects", "compose-projects.md" {
+        COMPOSE_LABEL = "skep.compose", [Service], boolean, "", "",
+            "Whether project files are copied, anonymous volumes are kept and a one-shot service runs once. A new service of a Compose file gets `true`";
+    }
     "Autoscaling", "services.md" {
         AUTOSCALE_MIN_LABEL = "skep.autoscale.min", [Service], count, "", "",
             "The least number of replicas. Required";

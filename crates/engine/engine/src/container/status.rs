@@ -52,6 +52,7 @@ impl Container {
             starts: state.starts,
             exits: state.exits,
             comes_back,
+            was_stopped: state.manually_stopped && !state.running,
         })
     }
 

@@ -65,6 +65,8 @@ pub struct ContainerStatus {
     pub exits: u64,
     /// A requested restart is under way. The container will run again after its end.
     pub comes_back: bool,
+    /// The last run was told to stop.
+    pub was_stopped: bool,
 }
 
 /// What the engine needs to know about the swarm that its host is a member of.

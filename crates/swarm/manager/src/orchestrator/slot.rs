@@ -103,6 +103,12 @@ pub fn ended_by_itself(task: &Task) -> bool {
     )
 }
 
+/// Whether the task of a one-shot service has done its work, which does not fail an update.
+#[must_use]
+pub fn has_succeeded(task: &Task) -> bool {
+    task.observed_state() == TaskState::Complete && skep_objects::jobs::may_complete(task)
+}
+
 /// Whether nothing of the task runs any more or ever will.
 #[must_use]
 pub fn is_over(task: &Task) -> bool {

@@ -129,7 +129,8 @@ pub(super) async fn add_compose_labels(
     stack: &mut Stack,
     running: &[Value],
 ) -> Result<Vec<String>, CliError> {
-    let mut warnings = data_labels::add(context, stack, running).await?;
+    let mut warnings = super::compose_defaults::add(context, name, stack, running).await?;
+    warnings.extend(data_labels::add(context, stack, running).await?);
     warnings.extend(running_dialect::record(name, stack, running));
     Ok(warnings)
 }

@@ -15,6 +15,7 @@ use skep_async_trait::async_trait;
 use skep_engine::ContainerStatus as EngineStatus;
 use skep_engine::{EngineError, HealthState, Phase, RemoveOptions};
 use skep_objects::ErrorKind;
+use skep_objects::jobs::may_complete;
 use skep_objects::problems::ENDED_WITH_HOST;
 use skep_objects::swarmkit::{ContainerStatus, LogSubscriptionOptions, PortStatus, Task};
 use skep_objects::task_state::START_FAILED;
@@ -306,7 +307,14 @@ impl Controller for EngineController {
         };
         if has_ended(&seen) {
             self.host.forget_sockets(&self.task().id);
-            return exit(&seen);
+            exit(&seen)?;
+            // A server also exits with 0 when its host shuts down, and has to be restarted.
+            let was_stopped = seen.was_stopped || self.is_inherited && has_ended(&now);
+            let task = self.task();
+            return match was_stopped && task.job_iteration.is_none() && may_complete(&task) {
+                true => Err(TaskError::Fatal("container was stopped".to_owned())),
+                false => Ok(()),
+            };
         }
         if seen.health == HealthState::Unhealthy {
             return Err(TaskError::Unhealthy);

@@ -69,7 +69,9 @@ pub(super) fn failed_early(task: &Task, monitor: Duration) -> bool {
         let (ended, created) = (system_time(ended), system_time(created));
         ended.duration_since(created).unwrap_or_default()
     });
-    slot::ended_by_itself(task) && lasted.is_none_or(|lasted| lasted <= monitor)
+    slot::ended_by_itself(task)
+        && !slot::has_succeeded(task)
+        && lasted.is_none_or(|lasted| lasted <= monitor)
 }
 
 /// The task that the slot keeps.

@@ -262,11 +262,11 @@ fn host_ports(spec: &Value) -> BTreeSet<(u64, String)> {
         .collect()
 }
 
-fn mounts(spec: &Value) -> std::slice::Iter<'_, Value> {
+pub(super) fn mounts(spec: &Value) -> std::slice::Iter<'_, Value> {
     items(spec, "/TaskTemplate/ContainerSpec/Mounts")
 }
 
-fn items<'a>(spec: &'a Value, pointer: &str) -> std::slice::Iter<'a, Value> {
+pub(super) fn items<'a>(spec: &'a Value, pointer: &str) -> std::slice::Iter<'a, Value> {
     let list = spec.pointer(pointer).and_then(Value::as_array);
     list.map(|it| it.iter()).unwrap_or_default()
 }

@@ -1,0 +1,122 @@
+//! Gives services the behaviour that they have under Compose, if they have the label `skep.compose`.
+//!
+//! Only new services get the label. The changes would replace the tasks of a running one, and lose its anonymous volumes.
+
+use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
+use skep_objects::api::node::Node;
+use skep_objects::capabilities::Capability;
+use skep_objects::{COMPOSE_LABEL, HTTP_LABEL, go_bool};
+
+use super::data_labels::mounts;
+use crate::cmd::objects::text;
+use crate::cmd::typed::get;
+use crate::compose::{NAMESPACE_LABEL, Stack};
+use crate::context::Context;
+use crate::error::CliError;
+
+/// Returns warnings. `running` has the stack's current services.
+pub(super) async fn add(
+    context: &Context,
+    name: &str,
+    stack: &mut Stack,
+    running: &[Value],
+) -> Result<Vec<String>, CliError> {
+    let nodes: Vec<Node> = get(&context.client, "/nodes").await?;
+    apply(name, stack, running, &nodes)
+}
+
+fn apply(
+    name: &str,
+    stack: &mut Stack,
+    running: &[Value],
+    nodes: &[Node],
+) -> Result<Vec<String>, CliError> {
+    let older = nodes.iter().find(|it| it.lacks(Capability::Compose));
+    let mut left_out = Vec::new();
+    for spec in &mut stack.services {
+        if spec["Labels"][COMPOSE_LABEL].is_null() {
+            let is_affected =
+                |it: &Value| is_anonymous(it) || stack.project_paths.contains(text(it, "/Source"));
+            if current(spec, running).map_or(older.is_none(), is_enabled) {
+                spec["Labels"][COMPOSE_LABEL] = "true".into();
+            } else if mounts(spec).any(is_affected) {
+                left_out.push(text(spec, "/Name").to_owned());
+            }
+        }
+        let is_job = spec["Mode"]["Replicated"].is_null() && spec["Mode"]["Global"].is_null();
+        if is_enabled(spec) && !is_job {
+            name_anonymous_volumes(name, spec);
+            if may_be_one_shot(spec) {
+                spec["TaskTemplate"]["RestartPolicy"] =
+                    json!({"Condition": "on-failure", "MaxAttempts": 0});
+            }
+        }
+    }
+    let mut warnings = Vec::new();
+    if !left_out.is_empty() {
+        let upgrade = older.map(|it| format!("upgrade node {} and ", it.description.hostname));
+        warnings.push(format!(
+            "WARNING: project files are not copied, and anonymous volumes do not survive updates, for {}. \
+             To change that, {}set {COMPOSE_LABEL}=true in deploy.labels, which replaces the tasks.",
+            left_out.join(", "),
+            upgrade.unwrap_or_default()
+        ));
+    }
+    Ok(warnings)
+}
+
+/// The spec with which this service runs.
+fn current<'a>(spec: &Value, running: &'a [Value]) -> Option<&'a Value> {
+    running
+        .iter()
+        .map(|it| &it["Spec"])
+        .find(|it| it["Name"] == spec["Name"])
+}
+
+fn is_enabled(spec: &Value) -> bool {
+    spec["Labels"][COMPOSE_LABEL]
+        .as_str()
+        .and_then(go_bool::parse)
+        == Some(true)
+}
+
+/// A server that exits with 0 has to be restarted, and has to fail its update.
+fn may_be_one_shot(spec: &Value) -> bool {
+    let task = &spec["TaskTemplate"];
+    let check = &task["ContainerSpec"]["Healthcheck"];
+    task["RestartPolicy"].is_null()
+        && (check.is_null() || check["Test"][0] == "NONE")
+        && spec["EndpointSpec"]["Ports"].is_null()
+        && spec["Labels"][HTTP_LABEL].is_null()
+        && spec["UpdateConfig"].is_null()
+}
+
+fn is_anonymous(mount: &Value) -> bool {
+    mount["Type"] == "volume" && mount["Source"].is_null()
+}
+
+/// With a name for each slot, they are local data, which stays or moves with its task.
+fn name_anonymous_volumes(stack: &str, spec: &mut Value) {
+    let service = text(spec, "/Name").to_owned();
+    let all = spec
+        .pointer_mut("/TaskTemplate/ContainerSpec/Mounts")
+        .and_then(Value::as_array_mut);
+    for mount in all.into_iter().flatten().filter(|it| is_anonymous(it)) {
+        let hash = short_hash(text(mount, "/Target").trim_end_matches('/'));
+        mount["Source"] = format!("{service}_{hash}-{{{{.Task.Slot}}}}").into();
+        mount["VolumeOptions"]["Labels"][NAMESPACE_LABEL] = stack.into();
+    }
+}
+
+fn short_hash(text: &str) -> String {
+    let digest = Sha256::digest(text);
+    let number = digest
+        .iter()
+        .take(6)
+        .fold(0, |all: u64, it| (all << 8) | u64::from(*it));
+    format!("{number:012x}")
+}
+
+#[cfg(test)]
+mod tests;
