@@ -17,6 +17,7 @@
 //! - [`convert`]: between that JSON and the messages.
 //! - [`explain`]: what failed, in sentences for users.
 //! - [`problems`]: what is wrong with a swarm.
+//! - [`project_files`]: files of a Compose project, packed into a secret.
 //! - [`TaskRow`]: a task in a few words.
 //! - [`volume_notes`]: what managers write down beside a cluster volume.
 //! - [`extras`], [`autoscale`], [`jobs`], [`local_data`], [`secret_variables`], [`Strategy`]: what services have beyond that API, by labels.
@@ -42,6 +43,7 @@ pub mod local_data;
 mod messages;
 pub mod platform;
 pub mod problems;
+pub mod project_files;
 pub mod records;
 mod secrecy;
 pub mod secret_variables;

@@ -6,6 +6,7 @@
 mod compose;
 mod moves;
 mod placement;
+mod project_files;
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use skep_engine::InMemoryFile;
+use skep_objects::project_files::mount_target;
 use skep_objects::swarmkit::config_reference::Target as ConfigTarget;
 use skep_objects::swarmkit::secret_reference::Target as SecretTarget;
 use skep_objects::swarmkit::{ContainerSpec, Driver, FileTarget, NodeDescription, Task};
@@ -27,7 +28,7 @@ pub(super) fn files(
     dependencies: &Dependencies,
 ) -> Result<Vec<InMemoryFile>, TaskError> {
     let mut found = Vec::new();
-    for reference in &spec.secrets {
+    for reference in spec.secrets.iter().filter(|it| mount_target(it).is_none()) {
         let Some(SecretTarget::File(target)) = &reference.target else {
             continue;
         };
@@ -70,7 +71,7 @@ pub(super) fn files(
 
 /// The error for a missing secret or config. It may be retried, since the manager may send the
 /// object in a later message than the task.
-fn missing(what: &str, name: &str) -> TaskError {
+pub(super) fn missing(what: &str, name: &str) -> TaskError {
     TaskError::Temporary(format!("{what} {name} has not been received yet"))
 }
 

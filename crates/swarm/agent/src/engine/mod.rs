@@ -7,6 +7,7 @@ mod extras;
 mod files;
 mod mounts;
 mod plugin;
+mod project_files;
 mod pull;
 mod replicated;
 pub(crate) mod sockets;

@@ -10,7 +10,7 @@ mod references;
 mod service;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use serde_json::{Map, Value};
 
@@ -57,6 +57,8 @@ pub(crate) struct Stack {
     pub waits: BTreeMap<String, Vec<(String, Condition)>>,
     /// The sources of bind mounts that a Compose file names by a relative path.
     pub project_paths: BTreeSet<String>,
+    /// `None` if the file's author may not read this process's files.
+    pub project_dir: Option<PathBuf>,
 }
 
 struct Parts<'a> {
@@ -176,6 +178,7 @@ pub(crate) fn convert(loaded: &StackFile, stack: &str) -> Result<Stack, CliError
         }
     }
     if loaded.dialect == Dialect::Compose {
+        converted.project_dir = (!crate::caller::is_hidden()).then(|| loaded.dir.clone());
         escape_variables(&mut converted.services);
     }
     Ok(converted)

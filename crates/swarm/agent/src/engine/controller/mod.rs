@@ -28,6 +28,7 @@ use self::ports::published;
 use super::Host;
 use super::container::{container, container_spec, is_started_by_client};
 use super::files::files;
+use super::project_files::{self, Scope};
 use super::replicated::volume_wait;
 use super::sockets;
 use crate::dependencies::Dependencies;
@@ -125,6 +126,7 @@ impl EngineController {
         self.host
             .await_replicated(task, false, &self.waits_for)
             .await?;
+        project_files::copy(&self.host, task, &self.dependencies, Scope::Missing).await?;
         let (spec, devices) = self.host.with_volumes(task, spec).await?;
         let mut request = container(task, &spec, &node, files, &self.host.extras)?;
         if !devices.is_empty() {
@@ -236,6 +238,7 @@ impl Controller for EngineController {
             // After a boot the container is there, and its volumes are not yet.
             let task = self.task();
             self.host.mounted_volumes(&task).await?;
+            project_files::copy(&self.host, &task, &self.dependencies, Scope::All).await?;
             if let Some(spec) = container_spec(&task).filter(|_| self.is_inherited) {
                 self.host.use_networks(&task).await?;
                 let node = self.host.engine.describe_host();

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use skep_objects::swarmkit::port_config::PublishMode;
 use skep_objects::swarmkit::{PortConfig, TaskSpec, task_spec};
-use skep_objects::{bound_ports, secret_variables};
+use skep_objects::{bound_ports, project_files, secret_variables};
 
 pub use self::task_kind::{TaskKind, has_platform, is_ready};
 use self::task_kind::{normalised, volume_driver};
@@ -34,6 +34,8 @@ pub enum Refusal {
     SecretVariables,
     /// The node would not publish a port that has a host address.
     BoundPorts,
+    /// The node would mount an empty directory instead.
+    ProjectFiles,
     /// The image does not support the node's platform.
     Platform,
     /// Another task uses the host port.
@@ -59,6 +61,7 @@ impl Refusal {
             Self::Constraint => on("scheduling constraints not satisfied"),
             Self::SecretVariables => on("secret variables not supported"),
             Self::BoundPorts => on("ports with a host address not supported"),
+            Self::ProjectFiles => on("project files not supported"),
             Self::Platform => on("unsupported platform"),
             Self::HostPort => on("host-mode port already in use"),
             Self::MaxReplicas => "max replicas per node limit exceed".to_owned(),
@@ -226,6 +229,9 @@ impl Requirements {
                 constraints,
                 platforms,
                 has_bound_ports: !bound_ports::of(Some(spec)).is_empty(),
+                has_project_files: secrets
+                    .clone()
+                    .any(|it| project_files::mount_target(it).is_some()),
                 has_secret_variables: secrets.any(|it| secret_variables::name_of(it).is_some()),
             },
             demand: Demand::of(spec, ports),

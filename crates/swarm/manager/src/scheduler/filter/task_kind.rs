@@ -18,6 +18,7 @@ pub struct TaskKind {
     pub(super) constraints: Vec<Constraint>,
     /// Pairs of OS and architecture, normalised. Empty parts match anything.
     pub(super) platforms: Vec<(String, String)>,
+    pub(super) has_project_files: bool,
     pub(super) has_secret_variables: bool,
     pub(super) has_bound_ports: bool,
 }
@@ -50,6 +51,9 @@ impl TaskKind {
         }
         if !self.meets_constraints(node) {
             return Some(Refusal::Constraint);
+        }
+        if self.has_project_files && !node.supports(Capability::Compose) {
+            return Some(Refusal::ProjectFiles);
         }
         if self.has_secret_variables && !node.supports(Capability::Operations) {
             return Some(Refusal::SecretVariables);

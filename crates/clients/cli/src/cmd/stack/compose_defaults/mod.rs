@@ -2,6 +2,8 @@
 //!
 //! Only new services get the label. The changes would replace the tasks of a running one, and lose its anonymous volumes.
 
+mod project_files;
+
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use skep_objects::api::node::Node;
@@ -53,7 +55,7 @@ fn apply(
             }
         }
     }
-    let mut warnings = Vec::new();
+    let mut warnings = project_files::add(name, stack, running, nodes.len())?;
     if !left_out.is_empty() {
         let upgrade = older.map(|it| format!("upgrade node {} and ", it.description.hostname));
         warnings.push(format!(

@@ -48,3 +48,27 @@ fn a_running_service_keeps_its_volumes() {
     assert!(mounts(&old.services[0]).any(is_anonymous));
     assert!(warning.contains("skep.compose=true"), "{warning}");
 }
+
+#[test]
+fn the_same_files_give_the_same_secret_in_any_directory() {
+    let [first, second] = [(); 2].map(|()| {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("empty"), "").unwrap();
+        let keys = "volumes: ['./empty:/a', './missing:/b', '/etc/passwd:/c']";
+        deploy(dir.path(), keys, &[]).unwrap().0.secrets
+    });
+    assert_eq!(first.len(), 1);
+    assert_eq!(first, second);
+}
+
+#[test]
+fn a_large_path_is_refused_unless_it_may_be_data_of_a_node() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join("large"), vec![0_u8; 9 << 20]).unwrap();
+    let read_only = "volumes: ['./large:/a:ro']";
+    let error = deploy(dir.path(), read_only, &[]).unwrap_err();
+    assert!(error.message.contains("absolute path"), "{error}");
+    let (stack, warning) = deploy(dir.path(), "volumes: ['./large:/a']", &[]).unwrap();
+    assert!(warning.contains("exceeds 8 MiB"), "{warning}");
+    deploy(dir.path(), read_only, &[json!({"Spec": stack.services[0]})]).unwrap();
+}

@@ -1,0 +1,104 @@
+//! A file or directory of a Compose project, as the content of a secret: an [`Entry`] in protobuf, compressed with gzip.
+//!
+//! The reference to the secret has the target `project://PATH`, where `PATH` is the target of a bind mount. The agent
+//! copies the entry to the source of that mount.
+
+use std::collections::BTreeMap;
+use std::io::{self, Read as _, Write as _};
+
+use flate2::{Compression, read::GzDecoder, write::GzEncoder};
+use prost::Message as _;
+
+use crate::swarmkit::SecretReference;
+use crate::swarmkit::secret_reference::Target;
+
+pub const PREFIX: &str = "project://";
+/// The limit for the content of all files.
+pub const MAX_BYTES: u64 = 8 << 20;
+/// The limit of a secret.
+const MAX_PACKED_BYTES: usize = 500 << 10;
+
+/// A file, directory or symbolic link. It has no times, so that a new checkout is not a change.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Entry {
+    /// Type and permissions, as in `st_mode`.
+    #[prost(uint32, tag = "1")]
+    pub mode: u32,
+    #[prost(uint32, tag = "2")]
+    pub uid: u32,
+    #[prost(uint32, tag = "3")]
+    pub gid: u32,
+    /// The content of a file, or the target of a link.
+    #[prost(bytes = "vec", tag = "4")]
+    pub data: Vec<u8>,
+    #[prost(btree_map = "string, message", tag = "5")]
+    pub children: BTreeMap<String, Entry>,
+}
+
+impl Entry {
+    #[must_use]
+    pub fn is_dir(&self) -> bool {
+        self.mode & 0o170_000 == 0o040_000
+    }
+
+    #[must_use]
+    pub fn is_symlink(&self) -> bool {
+        self.mode & 0o170_000 == 0o120_000
+    }
+
+    pub fn pack(&self) -> io::Result<Vec<u8>> {
+        let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
+        encoder.write_all(&self.encode_to_vec())?;
+        let packed = encoder.finish()?;
+        match packed.len() < MAX_PACKED_BYTES {
+            true => Ok(packed),
+            false => Err(io::Error::other(
+                "it is larger than 500 KiB when compressed",
+            )),
+        }
+    }
+
+    pub fn unpack(packed: &[u8]) -> io::Result<Self> {
+        let mut bytes = Vec::new();
+        // Names need room too.
+        let mut decoder = GzDecoder::new(packed).take(2 * MAX_BYTES);
+        decoder.read_to_end(&mut bytes)?;
+        let entry = Self::decode(bytes.as_slice()).map_err(io::Error::other)?;
+        match decoder.limit() > 0 && entry.has_valid_names() {
+            true => Ok(entry),
+            false => Err(io::Error::other("invalid archive of project files")),
+        }
+    }
+
+    fn has_valid_names(&self) -> bool {
+        self.children.iter().all(|(name, child)| {
+            !matches!(name.as_str(), "" | "." | "..")
+                && !name.contains('/')
+                && child.has_valid_names()
+        })
+    }
+}
+
+/// The target of the mount whose files this secret has. `None` for other secrets.
+#[must_use]
+pub fn mount_target(reference: &SecretReference) -> Option<&str> {
+    let Target::File(file) = reference.target.as_ref()?;
+    file.name.strip_prefix(PREFIX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Entry;
+
+    #[test]
+    fn a_name_cannot_leave_its_directory() {
+        for (name, is_valid) in [("a", true), ("..", false), ("/a", false)] {
+            let mut entry = Entry::default();
+            entry.children.insert(name.to_owned(), Entry::default());
+            assert_eq!(
+                Entry::unpack(&entry.pack().unwrap()).ok(),
+                is_valid.then_some(entry)
+            );
+        }
+    }
+}

@@ -1,0 +1,71 @@
+//! A Compose project whose files only the client has.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+
+use skep_testkit::database::{self, IMAGE};
+use skep_testkit::{Cluster, eventually};
+
+use super::compose::start_with_own_project;
+use super::{containers, docker, skep};
+
+const FILE: &str = "version: '2.4'
+services:
+  app:
+    image: IMAGE
+    command: /scripts/run
+    stop_signal: TERM
+    environment: ['TEXT={{ title }}']
+    volumes: ['./scripts:/scripts:ro', './state:/state', /anonymous]
+  once:
+    image: IMAGE
+    command: sh -c 'test -x /scripts/run'
+    volumes: ['./scripts:/scripts:ro']
+";
+
+#[test]
+fn project_files_roll_out_and_written_data_stays() {
+    let builder = Cluster::standard().started_by(start_with_own_project);
+    let cluster = builder.start(env!("CARGO_BIN_EXE_skep")).unwrap();
+    database::import(&cluster).unwrap();
+    let (manager, project) = (&cluster.hosts[0], cluster.dir().join("project"));
+    let (file, script) = (project.join("compose.yml"), project.join("scripts/run"));
+    fs::create_dir_all(project.join("scripts")).unwrap();
+    fs::write(&file, FILE.replace("IMAGE", IMAGE)).unwrap();
+    let deploy = |revision: u32, state: &str| {
+        let text = format!(
+            "#!/bin/sh\ntrap 'exit 0' TERM\nprintf {revision} >>/state\nprintf {revision} >>/anonymous/log\nsleep 10000 &\nwait\n"
+        );
+        fs::write(&script, text).unwrap();
+        fs::set_permissions(&script, fs::Permissions::from_mode(0o755)).unwrap();
+        fs::write(project.join("state"), state).unwrap();
+        skep(
+            manager,
+            &format!("stack deploy --detach=false -c {} shop", file.display()),
+        );
+    };
+    let await_app = |expected: &str| {
+        eventually(&format!("the application has {expected}"), || {
+            let mut hosts = cluster.hosts.iter();
+            let found = hosts.find_map(|it| Some((it, containers(it, "shop_app").pop()?)));
+            let (host, id) = found.ok_or_else(|| "no container".to_owned())?;
+            let show = "echo $(cat /state) $(cat /anonymous/log) $TEXT";
+            let seen = host.docker(&["exec", &id, "sh", "-c", show]).stdout;
+            (seen.trim() == expected).then_some((host, id)).ok_or(seen)
+        })
+    };
+
+    deploy(1, "");
+    await_app("1 1 {{ title }}");
+    deploy(2, "replaced");
+    let (host, id) = await_app("12 12 {{ title }}");
+    deploy(2, "replaced");
+    assert_eq!(await_app("12 12 {{ title }}").1, id);
+
+    // It exits with 0, as in a reboot.
+    docker(host, &format!("stop {id}"));
+    await_app("122 122 {{ title }}");
+    let states = docker(manager, "service ps --format {{.CurrentState}} shop_once");
+    let completed = states.lines().map(|it| it.starts_with("Complete"));
+    assert_eq!(Vec::from_iter(completed), [true; 2], "{states}");
+}

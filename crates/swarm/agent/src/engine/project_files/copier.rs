@@ -1,0 +1,235 @@
+//! Updates a path on this node from the project's version, without touching what others have written.
+//!
+//! Before it writes an entry, it creates a marker: an empty file that is named by the hash of the path and the content.
+//! Only an entry with a marker is ever replaced or removed. Containers may change the directories at any time, so
+//! entries are reached through the descriptor of their parent, and links are never followed.
+
+use std::ffi::OsStr;
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Read as _, Write as _};
+use std::os::fd::AsRawFd as _;
+use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, fchown, symlink};
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{Mode, OFlags};
+use sha2::{Digest as _, Sha256};
+use skep_objects::project_files::{Entry, MAX_BYTES};
+
+const TEMPORARY: &str = ".skep-project-file";
+
+pub(super) struct Copier<'a> {
+    markers: &'a Path,
+    /// Other tasks may have mounted this very file, and would lose their writes if it got a new inode.
+    is_writable_file: bool,
+    kept: Vec<PathBuf>,
+}
+
+impl<'a> Copier<'a> {
+    /// Returns the paths that still differ from the project.
+    pub(super) fn run(
+        markers: &'a Path,
+        path: &Path,
+        wanted: &Entry,
+        is_writable: bool,
+    ) -> io::Result<Vec<PathBuf>> {
+        fs::create_dir_all(markers)?;
+        let mut copier = Self {
+            markers,
+            is_writable_file: is_writable && !wanted.is_dir(),
+            kept: Vec::new(),
+        };
+        let (parent, name) = path
+            .parent()
+            .zip(path.file_name())
+            .ok_or(ErrorKind::InvalidInput)?;
+        // Another mount may have one of them as its source.
+        for missing in parent.ancestors().take_while(|it| !it.exists()) {
+            File::create(copier.marker(missing, None))?;
+        }
+        fs::create_dir_all(parent)?;
+        let dir = File::open(parent)?;
+        let at = path_of(&dir).join(name);
+        if !wanted.is_dir() {
+            // A mount of a missing file has left an empty directory. Nothing else can be removed in this way.
+            let _ = fs::remove_dir(&at);
+        }
+        copier.update(&at, path, Some(wanted), false)?;
+        Ok(copier.kept)
+    }
+
+    /// `at` reaches `path` through its open parent. Beside the node's own data, only text is updated: a file of a database
+    /// must not be added, replaced or removed, even if so far only its journal was written.
+    fn update(
+        &mut self,
+        at: &Path,
+        path: &Path,
+        wanted: Option<&Entry>,
+        is_beside_data: bool,
+    ) -> io::Result<()> {
+        let found = read(at)?;
+        let is_own = found.as_ref().is_none_or(|it| self.is_own(path, it));
+        match (&found, wanted) {
+            (Some(old), Some(new)) if old.is_dir() && new.is_dir() => {
+                return self.update_dir(at, path, new);
+            }
+            (Some(old), Some(new))
+                if content(old) == content(new)
+                    && (old.mode == new.mode || !is_own || old.is_symlink()) =>
+            {
+                return Ok(());
+            }
+            _ => {}
+        }
+        let is_text = found
+            .as_ref()
+            .and_then(content)
+            .is_some_and(|it| !it.is_empty() && !it.contains(&0));
+        if !is_own || is_beside_data && !is_text {
+            self.kept.extend(wanted.map(|_| path.to_owned()));
+            return Ok(());
+        }
+        if found.as_ref().is_some_and(Entry::is_dir) {
+            self.update_dir(at, path, &Entry::default())?;
+            if fs::remove_dir(at).is_err() {
+                self.kept.extend(wanted.map(|_| path.to_owned()));
+                return Ok(());
+            }
+        } else if found.is_some() && wanted.is_none_or(Entry::is_dir) {
+            fs::remove_file(at)?;
+        }
+        if let Some(new) = wanted {
+            File::create(self.marker(path, content(new)))?;
+            // An entrypoint may have given the old file to its user.
+            write(
+                at,
+                new,
+                found.as_ref().unwrap_or(new),
+                self.is_writable_file,
+            )?;
+            if new.is_dir() {
+                self.update_dir(at, path, new)?;
+            }
+        }
+        match &found {
+            Some(old) if wanted.map(content) != Some(content(old)) => {
+                fs::remove_file(self.marker(path, content(old)))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn update_dir(&mut self, at: &Path, path: &Path, wanted: &Entry) -> io::Result<()> {
+        let dir = open(at, OFlags::DIRECTORY)?;
+        let at = path_of(&dir);
+        let _ = fs::remove_file(at.join(TEMPORARY));
+        let (mut has_data, mut obsolete) = (false, Vec::new());
+        for entry in fs::read_dir(&at)? {
+            let name = entry?.file_name();
+            if read(&at.join(&name))?.is_some_and(|it| !self.is_own(&path.join(&name), &it)) {
+                has_data = true;
+                break;
+            }
+            if !wanted.children.contains_key(&*name.to_string_lossy()) {
+                obsolete.push(name);
+            }
+        }
+        for name in obsolete.iter().filter(|_| !has_data) {
+            self.update(&at.join(name), &path.join(name), None, false)?;
+        }
+        for (name, child) in &wanted.children {
+            self.update(&at.join(name), &path.join(name), Some(child), has_data)?;
+        }
+        Ok(())
+    }
+
+    fn is_own(&self, path: &Path, entry: &Entry) -> bool {
+        entry.mode != 0 && self.marker(path, content(entry)).exists()
+    }
+
+    fn marker(&self, path: &Path, content: Option<&[u8]>) -> PathBuf {
+        let mut hash = Sha256::new();
+        hash.update(path.as_os_str().as_bytes());
+        hash.update([0, u8::from(content.is_some())]);
+        hash.update(content.unwrap_or_default());
+        let digest = hash.finalize();
+        let number = digest
+            .iter()
+            .take(16)
+            .fold(0, |all: u128, it| (all << 8) | u128::from(*it));
+        self.markers.join(format!("{number:032x}"))
+    }
+}
+
+/// A directory has no content.
+fn content(entry: &Entry) -> Option<&[u8]> {
+    (!entry.is_dir()).then_some(entry.data.as_slice())
+}
+
+fn path_of(dir: &File) -> PathBuf {
+    format!("/proc/self/fd/{}", dir.as_raw_fd()).into()
+}
+
+fn open(at: &Path, flags: OFlags) -> io::Result<File> {
+    let flags = flags | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+    Ok(rustix::fs::open(at, flags, Mode::RUSR | Mode::WUSR)?.into())
+}
+
+/// Without children. What cannot be from a project, such as a socket, has the mode 0.
+fn read(at: &Path) -> io::Result<Option<Entry>> {
+    let read = || -> io::Result<Entry> {
+        let meta = at.symlink_metadata()?;
+        let mut entry = Entry {
+            mode: meta.mode(),
+            uid: meta.uid(),
+            gid: meta.gid(),
+            ..Entry::default()
+        };
+        if meta.is_symlink() {
+            entry.data = fs::read_link(at)?.into_os_string().into_vec();
+        } else if meta.is_file() && meta.len() <= MAX_BYTES {
+            open(at, OFlags::RDONLY)?
+                .take(MAX_BYTES + 1)
+                .read_to_end(&mut entry.data)?;
+        } else if !meta.is_dir() {
+            entry.mode = 0;
+        }
+        Ok(entry)
+    };
+    match read() {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        other => other.map(Some),
+    }
+}
+
+/// Creates an empty directory, or replaces a file or link: atomically, unless `in_place`.
+fn write(at: &Path, entry: &Entry, owner: &Entry, in_place: bool) -> io::Result<()> {
+    let finish = |file: File| {
+        match fchown(&file, Some(owner.uid), Some(owner.gid)) {
+            // The daemon's user namespace does not have these ids.
+            Err(error) if error.kind() == ErrorKind::InvalidInput => {}
+            other => other?,
+        }
+        file.set_permissions(fs::Permissions::from_mode(entry.mode & 0o1777))?;
+        file.sync_all()
+    };
+    if entry.is_dir() {
+        fs::create_dir(at)?;
+        return finish(open(at, OFlags::DIRECTORY)?);
+    }
+    if in_place && let Ok(mut file) = open(at, OFlags::WRONLY) {
+        file.write_all(&entry.data)?;
+        file.set_len(entry.data.len() as u64)?;
+        return finish(file);
+    }
+    let temporary = at.with_file_name(TEMPORARY);
+    let _ = fs::remove_file(&temporary);
+    if entry.is_symlink() {
+        symlink(OsStr::from_bytes(&entry.data), &temporary)?;
+    } else {
+        let mut file = open(&temporary, OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL)?;
+        file.write_all(&entry.data)?;
+        finish(file)?;
+    }
+    fs::rename(temporary, at)
+}
