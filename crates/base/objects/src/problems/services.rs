@@ -165,13 +165,13 @@ fn failures<'a>(tasks: &[&'a TaskRow], now: i64) -> Vec<&'a TaskRow> {
     failed
 }
 
-/// Whether a later task in its place was stopped on purpose. An update or a drain does not repeat an old failure.
+/// Whether a later task in its place has completed, or was stopped on purpose. An update or a drain does not repeat an old failure.
 fn is_superseded(failed: &TaskRow, tasks: &[&TaskRow]) -> bool {
     tasks.iter().any(|task| {
         place(task) == place(failed)
             && task.created > failed.created
             && !is_wanted(task)
-            && matches!(task.state.as_str(), "running" | "shutdown")
+            && matches!(task.state.as_str(), "running" | "shutdown" | "complete")
     })
 }
 

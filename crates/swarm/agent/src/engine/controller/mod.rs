@@ -312,11 +312,12 @@ impl Controller for EngineController {
             self.host.forget_sockets(&self.task().id);
             exit(&seen)?;
             // A server also exits with 0 when its host shuts down, and has to be restarted.
-            let was_stopped = seen.was_stopped || self.is_inherited && has_ended(&now);
+            let was_down = self.is_inherited && has_ended(&now);
             let task = self.task();
-            return match was_stopped && task.job_iteration.is_none() && may_complete(&task) {
-                true => Err(TaskError::Fatal("container was stopped".to_owned())),
-                false => Ok(()),
+            return match task.job_iteration.is_none() && may_complete(&task) {
+                true if was_down => Err(TaskError::Fatal(ENDED_WITH_HOST.to_owned())),
+                true if seen.was_stopped => Err(TaskError::Fatal("container was stopped".into())),
+                _ => Ok(()),
             };
         }
         if seen.health == HealthState::Unhealthy {
