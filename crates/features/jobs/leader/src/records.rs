@@ -3,8 +3,7 @@
 use serde::{Deserialize, Serialize};
 use skep_objects::jobs::{Run, RunResult};
 use skep_objects::swarmkit::ServiceSpec;
-pub use skep_store::records::Protobuf as PendingSpec;
-use skep_store::records::{Json, Record};
+use skep_store::records::{Json, Protobuf, Record};
 use skep_store::{Event, Tx, TxError, View};
 
 const MAX_RUNS: usize = 20;
@@ -79,7 +78,7 @@ impl ServiceRecord for ScheduleState {
 #[serde(default)]
 pub struct HookState {
     /// Applied when its hook has succeeded.
-    pub pending: Option<PendingSpec<ServiceSpec>>,
+    pub pending: Option<Protobuf<ServiceSpec>>,
     /// The service has no tasks yet, because no hook has succeeded.
     pub is_first: bool,
     /// A client that has read an older version of the service has not seen the last change of `pending`.

@@ -8,9 +8,10 @@ use skep_objects::jobs::{
 use skep_objects::problems::{Level, Problem, Subject};
 use skep_objects::swarmkit::update_status::UpdateState;
 use skep_objects::swarmkit::{Service, UpdateStatus};
+use skep_store::records::Protobuf;
 use skep_store::{StoreObject as _, TxError, View};
 
-use crate::records::{HookState, PendingSpec, ScheduleState, ServiceRecord as _};
+use crate::records::{HookState, ScheduleState, ServiceRecord as _};
 use crate::settings::reads_cronjob_labels;
 use crate::settings::{Schedule, labels_of};
 use crate::tasks::error_of;
@@ -61,7 +62,7 @@ fn hook_state(view: &View, service: &Service) -> HookState {
 pub fn describe(view: &View, service: &mut Service) {
     let hook = hook_state(view, service);
     let mut time = service.meta.as_ref().and_then(|it| it.updated_at);
-    let (state, message) = if let (Some(PendingSpec(spec)), Some(job)) = (hook.pending, hook.job) {
+    let (state, message) = if let (Some(Protobuf(spec)), Some(job)) = (hook.pending, hook.job) {
         if hook.for_release.is_some() {
             return;
         }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use skep_manager::support::keep_images;
+use skep_objects::swarmkit::ServiceSpec;
 use skep_release::{Release, State};
 use skep_store::records::{NamedRecord as _, Protobuf, Record as _};
 use skep_store::{StoreObject as _, Tx, TxError, View};
@@ -92,50 +93,66 @@ pub fn current_specs(view: &View, stack: &str) -> Result<Specs> {
     })
 }
 
-/// Records a working stack that other commands have deployed or changed, so that a rollback can return to it.
-pub fn add_current(tx: &mut Tx, stack: &str, current: &Specs) -> Result<()> {
+/// Records a stack that other commands have deployed or changed, so that a rollback can return to it. One that does not
+/// work is recorded only if `is_required`, and not as good. Returns the release that has the current specs.
+pub fn add_current(
+    tx: &mut Tx,
+    stack: &str,
+    current: &Specs,
+    is_required: bool,
+) -> Result<Option<u64>> {
     let earlier = Progress::of_stack(tx, stack)?;
+    let mut changed = Vec::from_iter(current.services.keys().cloned());
+    if let Some(good) = earlier.iter().find(|it| it.is_good()) {
+        let all = good.specs(tx)?;
+        if versions(tx, stack) == good.final_versions || is_same(&all, current) {
+            return Ok(Some(good.release.number));
+        }
+        changed.retain(|name| !all.of(name).is_ok_and(|it| is_running(tx, it)));
+    }
     let is_partial = |it: &Progress| it.release.state == State::Failed || !it.release.is_applied;
     let is_up = |it: Health| it.up >= it.wanted;
-    if current.services.is_empty()
-        || earlier
-            .first()
-            .is_some_and(|it| is_partial(it) && is_untouched_since(tx, it))
-        || !services_of(tx, stack).all(|it| it.job_status.is_some() || is_up(Health::of(tx, it)))
-    {
-        return Ok(());
-    }
-    if let Some(good) = earlier.iter().find(|it| it.is_good())
-        && is_deployed(tx, stack, &good.specs(tx)?)
-    {
-        return Ok(());
+    let works = !earlier
+        .first()
+        .is_some_and(|it| is_partial(it) && is_untouched_since(tx, it))
+        && services_of(tx, stack).all(|it| it.job_status.is_some() || is_up(Health::of(tx, it)));
+    if current.services.is_empty() || !works && !is_required {
+        return Ok(None);
     }
     let release = Release {
-        state: State::Succeeded,
         description: "found running".to_owned(),
-        finished: Some(tx.now().seconds),
-        changed: current.services.keys().cloned().collect(),
+        changed,
         is_applied: true,
         ..Release::default()
     };
-    add(
+    let mut progress = Progress {
+        stack: stack.to_owned(),
+        release,
+        ..Progress::default()
+    };
+    add(tx, &mut progress, current)?;
+    end(
         tx,
-        &mut Progress {
-            stack: stack.to_owned(),
-            release,
-            ..Progress::default()
+        &mut progress,
+        if works {
+            State::Succeeded
+        } else {
+            State::Superseded
         },
-        current,
-    )
+        String::new(),
+    )?;
+    Ok(Some(progress.release.number))
+}
+
+fn is_running(view: &View, spec: &ServiceSpec) -> bool {
+    view.service_by_name(specs::name(spec))
+        .is_some_and(|it| specs::runs(it, spec))
 }
 
 /// Jobs that run on each update do not count, because a rollback leaves them as they are.
 fn is_deployed(view: &View, stack: &str, all: &Specs) -> bool {
-    let runs = |spec| {
-        view.service_by_name(specs::name(spec))
-            .is_some_and(|it| specs::runs(it, spec))
-    };
-    all.iter().all(|it| specs::runs_on_update(it) || runs(it))
+    all.iter()
+        .all(|it| specs::runs_on_update(it) || is_running(view, it))
         && services_of(view, stack).all(|it| all.services.contains_key(it.name()))
 }
 

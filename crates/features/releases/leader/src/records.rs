@@ -33,6 +33,8 @@ pub struct Progress {
     pub steps: Vec<Step>,
     /// The services that it still has to remove.
     pub removals: BTreeSet<String>,
+    /// The release that had the specs from before this one, if they were recorded.
+    pub predecessor: Option<u64>,
     /// The stack had no services before.
     pub is_first: bool,
     /// The hooks of earlier deployments have ended.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use skep_objects::SCHEDULE_LABEL;
 use skep_objects::jobs::CRONJOB_SCHEDULE;
 use skep_objects::labels::STACK;
-use skep_objects::swarmkit::{ContainerSpec, Service, ServiceSpec, service_spec::Mode};
+use skep_objects::swarmkit::{Service, ServiceSpec, service_spec::Mode};
 use skep_store::View;
 
 pub fn name(spec: &ServiceSpec) -> &str {
@@ -26,13 +26,10 @@ pub fn services_of<'a>(view: &'a View, name: &str) -> impl Iterator<Item = &'a A
         .filter(move |it| stack(it.spec.as_ref()) == Some(name))
 }
 
-pub fn container(spec: &ServiceSpec) -> Option<&ContainerSpec> {
-    spec.task.as_ref()?.container_spec()
-}
-
 /// Its digest if it has one, because a build gives each service a name of its own.
 pub fn image(spec: &ServiceSpec) -> Option<&str> {
-    container(spec).map(|it| it.image_digest().unwrap_or(&it.image))
+    spec.container_spec()
+        .map(|it| it.image_digest().unwrap_or(&it.image))
 }
 
 pub fn is_job(spec: &ServiceSpec) -> bool {
@@ -66,8 +63,8 @@ pub fn runs(service: &Service, spec: &ServiceSpec) -> bool {
     let both = service
         .spec
         .as_ref()
-        .and_then(container)
-        .zip(container(spec));
+        .and_then(ServiceSpec::container_spec)
+        .zip(spec.container_spec());
     both.is_none_or(|both| {
         let [has, wanted] = [both.0, both.1].map(|it| {
             (
@@ -93,7 +90,7 @@ pub fn exclusive_resources(spec: Option<&ServiceSpec>) -> BTreeSet<String> {
         .filter(|it| it.published_port != 0)
         .map(|it| format!("port {}", it.published_port));
     let mounts = spec
-        .and_then(container)
+        .and_then(ServiceSpec::container_spec)
         .into_iter()
         .flat_map(|it| &it.mounts);
     let mounts = mounts.filter(|it| !it.readonly && !it.source.is_empty());
@@ -103,7 +100,7 @@ pub fn exclusive_resources(spec: Option<&ServiceSpec>) -> BTreeSet<String> {
 /// A line for a changed image, and for each secret that has another version.
 pub fn notable_changes(old: &ServiceSpec, new: &ServiceSpec) -> Vec<String> {
     let (service, mut lines) = (name(new), Vec::new());
-    let Some((old, new)) = container(old).zip(container(new)) else {
+    let Some((old, new)) = old.container_spec().zip(new.container_spec()) else {
         return lines;
     };
     if old.image != new.image {

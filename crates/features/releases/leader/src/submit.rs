@@ -51,9 +51,10 @@ fn deploy(
     deployment: Deployment,
 ) -> Result<u64> {
     let Deployment { options, services } = deployment;
+    let is_rotation = services.iter().any(|it| it.1.is_none());
     // A rotation has only some of the services, so it would leave the stack half deployed.
     if let Some(running) = Progress::running(tx, stack)?.filter(|it| !it.release.is_applied)
-        && services.iter().any(|it| it.1.is_none())
+        && is_rotation
     {
         return Err(ControlError::Precondition(format!(
             "release {} of stack {stack} is being deployed: try again when it has ended",
@@ -65,7 +66,7 @@ fn deploy(
         history::current_specs(tx, stack)?,
         Vec::<(String, Stage)>::new(),
     );
-    history::add_current(tx, stack, &all)?;
+    let predecessor = history::add_current(tx, stack, &all, is_rotation)?;
     for (spec, depends_on) in services {
         let name = specs::name(&spec.0).to_owned();
         if specs::stack(Some(&spec.0)) != Some(stack) || listed.iter().any(|it| it.0 == name) {
@@ -92,7 +93,7 @@ fn deploy(
     all.services
         .retain(|name, _| !options.prune || listed.iter().any(|it| it.0 == *name));
     let steps = plan::steps(tx, &all, listed)?;
-    begin(tx, features, stack, options, &all, steps)
+    begin(tx, features, stack, options, &all, steps, predecessor)
 }
 
 fn roll_back(
@@ -137,7 +138,7 @@ fn roll_back(
         timeout_seconds: request.timeout_seconds,
         ..Options::default()
     };
-    let number = begin(tx, features, stack, options, &all, steps)?;
+    let number = begin(tx, features, stack, options, &all, steps, None)?;
     for mut undone in Progress::of_stack(tx, stack)? {
         if (target.release.number + 1..number).contains(&undone.release.number)
             && !history::is_same(&undone.specs(tx)?, &wanted)
@@ -161,7 +162,15 @@ pub fn fail(
         return Ok(());
     }
     let undo = |tx: &mut Tx| match progress.is_first {
-        false => roll_back(tx, features, &progress.stack, &RollbackRequest::default()),
+        false => roll_back(
+            tx,
+            features,
+            &progress.stack,
+            &RollbackRequest {
+                release: progress.predecessor,
+                ..RollbackRequest::default()
+            },
+        ),
         true => {
             let options = Options {
                 description: "removal of a failed first release".to_owned(),
@@ -174,6 +183,7 @@ pub fn fail(
                 options,
                 &Specs::default(),
                 Vec::new(),
+                None,
             )
         }
     };
@@ -204,6 +214,7 @@ fn begin(
     options: Options,
     all: &Specs,
     steps: Vec<Step>,
+    predecessor: Option<u64>,
 ) -> Result<u64> {
     if all.iter().map(|it| it.encoded_len()).sum::<usize>() > MAX_SPECS_BYTES {
         // The client then updates the services one by one.
@@ -231,6 +242,7 @@ fn begin(
         options,
         has_begun: steps.iter().all(|it| it.stage != Stage::NeedsHook),
         steps,
+        predecessor,
         is_first: names.is_empty(),
         removals: names
             .into_iter()

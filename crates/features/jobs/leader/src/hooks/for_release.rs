@@ -3,11 +3,12 @@
 use skep_manager::support::{ControlError, HookStatus, PreDeploy};
 use skep_objects::swarmkit::update_service_request::Rollback;
 use skep_objects::swarmkit::{Service, ServiceSpec, UpdateServiceRequest};
+use skep_store::records::Protobuf;
 use skep_store::{StoreObject as _, Tx, View};
 
 use super::{announce, needs_own_hook, run, save};
 use crate::one_off;
-use crate::records::{HookState, PendingSpec, ReleaseHook, ServiceRecord as _};
+use crate::records::{HookState, ReleaseHook, ServiceRecord as _};
 use crate::settings::{Hook, labels_of};
 use crate::step::Result;
 
@@ -32,7 +33,7 @@ impl PreDeploy for ReleaseHooks {
     fn start(&self, tx: &mut Tx, id: &str, spec: &ServiceSpec) -> Result<()> {
         let mut state = HookState::load(tx, id)?;
         withdraw(tx, &mut state)?;
-        state.pending = Some(PendingSpec(spec.clone()));
+        state.pending = Some(Protobuf(spec.clone()));
         state.for_release = Some(ReleaseHook::Started);
         run::start(tx, id, &mut state)?;
         announce(tx, id, &mut state)?;

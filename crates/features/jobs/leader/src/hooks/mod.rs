@@ -8,11 +8,12 @@ use skep_objects::swarmkit::service_spec::Mode;
 use skep_objects::swarmkit::update_service_request::Rollback;
 use skep_objects::swarmkit::{Service, ServiceSpec, UpdateServiceRequest};
 use skep_objects::{PRE_DEPLOY_ENTRYPOINT_LABEL, PRE_DEPLOY_LABEL};
+use skep_store::records::Protobuf;
 use skep_store::{StoreObject as _, Tx};
 
 pub use self::for_release::ReleaseHooks;
 pub use self::run::advance;
-use crate::records::{HookState, PendingSpec, ServiceRecord as _};
+use crate::records::{HookState, ServiceRecord as _};
 use crate::settings::{Hook, labels_of};
 use crate::step::Result;
 use crate::{one_off, schedules};
@@ -31,7 +32,7 @@ pub fn on_creation(tx: &mut Tx, service: &Service) -> Result<()> {
         )));
     }
     let mut state = HookState {
-        pending: service.spec.clone().map(PendingSpec),
+        pending: service.spec.clone().map(Protobuf),
         is_first: true,
         ..HookState::default()
     };
@@ -79,7 +80,7 @@ pub fn intercept(tx: &mut Tx, stored: &Service, request: &UpdateServiceRequest) 
     state.failure = None;
     state.for_release.take_if(|_| needs_hook);
     let is_intercepted = needs_hook || is_rollback || state.is_first;
-    state.pending = needs_hook.then(|| PendingSpec(spec.clone()));
+    state.pending = needs_hook.then(|| Protobuf(spec.clone()));
     if needs_hook {
         // A spec that would be refused must not migrate a database first.
         let mut trial = tx.dry_run();

@@ -10,18 +10,19 @@ use skep_objects::jobs::{Run, RunResult, Trigger};
 use skep_objects::swarmkit::{
     CreateServiceRequest, Service, ServiceSpec, Task, UpdateServiceRequest,
 };
+use skep_store::records::Protobuf;
 use skep_store::{StoreObject as _, Tx, View};
 
 use super::{announce, save};
 use crate::one_off::{self, Purpose};
-use crate::records::{HookJob, HookState, PendingSpec, ReleaseHook, ServiceRecord as _};
+use crate::records::{HookJob, HookState, ReleaseHook, ServiceRecord as _};
 use crate::settings::{Hook, labels_of};
 use crate::step::{Result, Step};
 use crate::{schedules, tasks};
 
 /// Creates the job for the pending spec, unless an earlier one has not ended.
 pub(super) fn start(tx: &mut Tx, id: &str, state: &mut HookState) -> Result<()> {
-    let Some(PendingSpec(pending)) = &state.pending else {
+    let Some(Protobuf(pending)) = &state.pending else {
         return Ok(());
     };
     let (mut spec, left_out) = one_off::spec(tx, id, pending, Purpose::Hook, None);
@@ -224,7 +225,7 @@ fn conclude(
         .add(run.finish(result, message.trim_end(), tx.now().seconds));
     if job.is_outdated {
         start_next(tx, &service.id, state);
-    } else if let Some(PendingSpec(spec)) = state.pending.take() {
+    } else if let Some(Protobuf(spec)) = state.pending.take() {
         if failure.is_some() {
             state.failure = Some(format!("the pre-deploy hook {}", message.trim_end()));
         } else if let Some(result) = &mut state.for_release {

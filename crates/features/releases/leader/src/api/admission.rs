@@ -5,13 +5,13 @@ use skep_api::upload::Upload;
 use skep_api::{ApiError, Call, ChangeKind, Result, ServiceChange, ask};
 use skep_objects::api::{decode::from_value, service::ServiceSpec};
 use skep_objects::convert::{network, secret};
+use skep_objects::service_image::IMAGE_CHANGES;
 use skep_objects::swarmkit::{ListServicesRequest, Service, list_services_request::Filters};
 use skep_release::{Dependencies, ReleaseRequest, ServiceRequest};
 use skep_store::StoreObject as _;
 use skep_store::records::Protobuf;
 
 use crate::messages::{Deployment, NewObjects};
-use crate::specs;
 
 /// Each may wait for a registry.
 const CONCURRENT_SERVICES: usize = 8;
@@ -52,7 +52,13 @@ pub async fn services(
     let (mut services, mut warnings) = (Vec::new(), Vec::new());
     for (change, depends_on) in admitted {
         services.push((Protobuf(change.spec), depends_on));
-        warnings.extend(change.warnings);
+        // The log of the release has these, when they happen.
+        warnings.extend(
+            change
+                .warnings
+                .into_iter()
+                .filter(|it| !it.starts_with(IMAGE_CHANGES)),
+        );
     }
     Ok((
         Deployment {
@@ -88,7 +94,9 @@ async fn admit(
         message: format!("service {name}: {it}"),
         ..it
     })?;
-    if specs::container(&change.spec)
+    if change
+        .spec
+        .container_spec()
         .and_then(|it| it.image_resolution.as_ref())
         .is_some_and(|it| it.has_failed)
     {

@@ -177,7 +177,7 @@ fn kept_objects(call: &Call) -> Result<Response> {
             .specs(&view)
             .map_err(internal)?
             .iter()
-            .filter_map(specs::container)
+            .filter_map(|it| it.container_spec())
         {
             ids.extend(container.secrets.iter().map(|it| it.secret_id.clone()));
             ids.extend(container.configs.iter().map(|it| it.config_id.clone()));
