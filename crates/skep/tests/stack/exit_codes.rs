@@ -44,6 +44,7 @@ fn a_rollback_and_a_failed_job_are_errors_and_a_completed_service_is_none() {
     }
     // The rollback before it is not this deployment's.
     deploy(host, "sleep 1000").ok();
+    skep(host, "service update -q --label-add a=b s_web").ok();
     skep(host, "service rollback -q s_web").ok();
 
     let pausing = "service create -q --name paused --update-monitor 2s --restart-delay 100ms --stop-signal KILL box sleep 1000";

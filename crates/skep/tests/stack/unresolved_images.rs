@@ -123,15 +123,16 @@ fn a_dry_run_names_the_update_that_would_not_be_applied() {
             is_applied,
             "{plan:?}"
         );
+        assert_eq!(plan.code == 0, is_applied, "{plan:?}");
         assert_eq!(
-            plan.ok().contains("update service s_db"),
+            plan.stdout.contains("update service s_db"),
             is_applied,
             "{image}"
         );
     }
     assert!(service(client, "s_db")["UpdateStatus"].is_null());
 
-    // The deployment fails only after the stack's other services have converged.
+    // The deployment is refused before it creates the stack's other services.
     let with_web = "db:3\n  web:\n    image: db:1\n    healthcheck: {test: sleep 2, interval: 1s}";
     let refused = deploy(with_web, "--detach=false").refused();
     assert!(refused.contains("s_db was not updated"), "{refused}");
@@ -139,7 +140,7 @@ fn a_dry_run_names_the_update_that_would_not_be_applied() {
         client
             .docker(&["service", "ls", "--format={{.Replicas}}"])
             .ok(),
-        "1/1\n1/1"
+        "1/1"
     );
 }
 

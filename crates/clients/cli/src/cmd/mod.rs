@@ -19,6 +19,7 @@ mod node;
 mod objects;
 mod plugins;
 mod prune;
+mod releases;
 mod rollout;
 mod search;
 mod secret;

@@ -2,8 +2,8 @@
 //!
 //! Docker's secrets and configs are immutable. New content needs a new object: `app.v2` beside `app`,
 //! with labels that name the object it is a version of. Services switch to it by ordinary updates, with
-//! their order, monitoring, failure action and rollback. A version is removed when no service, and no
-//! service's previous spec, refers to it.
+//! their order, monitoring, failure action and rollback. A version is removed when no service, previous
+//! spec or release refers to it.
 
 use std::collections::BTreeSet;
 
@@ -13,6 +13,8 @@ pub(crate) use skep_objects::VERSION_LABEL;
 pub(crate) use skep_objects::VERSION_OF_LABEL;
 
 use super::objects::text;
+use super::releases::is_unsupported;
+use super::typed::get;
 use crate::context::Context;
 use crate::error::{CliError, ErrorCause, cause_of};
 use crate::json::elements;
@@ -172,7 +174,11 @@ pub(crate) async fn remove_superseded(
         return Ok(Vec::new());
     }
     let services = context.client.get("/services").await?;
-    let used = referenced_ids(services.as_array().map_or(&[], Vec::as_slice), kind);
+    let mut used = referenced_ids(services.as_array().map_or(&[], Vec::as_slice), kind);
+    match get::<Vec<String>>(&context.client, "/stacks/kept-objects").await {
+        Err(error) if is_unsupported(&error) => {}
+        kept => used.extend(kept?),
+    }
     let mut removed = Vec::new();
     for version in all.iter().filter(|version| !used.contains(version.id())) {
         let path = format!("/{kind}s/{}", version.id());

@@ -3,29 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value};
+pub(crate) use skep_release::Condition;
 
 use super::limits::MAX_DEPENDENCY_CHAIN;
 use crate::error::CliError;
 
-/// The condition that a service must fulfil before another one is created.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Condition {
-    /// A task runs.
-    Started,
-    /// All tasks run, and are healthy if they have a health check.
-    Healthy,
-    /// The service is a job that completed successfully.
-    Completed,
-}
-
-impl Condition {
-    fn read(text: &str) -> Option<Self> {
-        match text {
-            "service_started" => Some(Self::Started),
-            "service_healthy" => Some(Self::Healthy),
-            "service_completed_successfully" => Some(Self::Completed),
-            _ => None,
-        }
+fn read_condition(text: &str) -> Option<Condition> {
+    match text {
+        "service_started" => Some(Condition::Started),
+        "service_healthy" => Some(Condition::Healthy),
+        "service_completed_successfully" => Some(Condition::Completed),
+        _ => None,
     }
 }
 
@@ -74,7 +62,7 @@ pub(super) fn check(services: &Map<String, Value>) -> Result<(), CliError> {
     for (name, service) in services {
         for (other, how) in service["depends_on"].as_object().into_iter().flatten() {
             let condition = how["condition"].as_str().unwrap_or("service_started");
-            if Condition::read(condition).is_none() {
+            if read_condition(condition).is_none() {
                 return Err(CliError::new(format!(
                     "services.{name}.depends_on.{other}.condition must be one of the following: \"service_started\", \"service_healthy\", \"service_completed_successfully\""
                 )));
@@ -91,7 +79,7 @@ pub(crate) fn conditions(service: &Value) -> Vec<(String, Condition)> {
             let text = how["condition"].as_str().unwrap_or("service_started");
             (
                 other.clone(),
-                Condition::read(text).unwrap_or(Condition::Started),
+                read_condition(text).unwrap_or(Condition::Started),
             )
         })
         .collect()

@@ -67,7 +67,7 @@ fn deploy(
         Vec::<(String, Stage)>::new(),
     );
     let predecessor = history::add_current(tx, stack, &all, is_rotation)?;
-    for (spec, depends_on) in services {
+    for (mut spec, depends_on) in services {
         let name = specs::name(&spec.0).to_owned();
         if specs::stack(Some(&spec.0)) != Some(stack) || listed.iter().any(|it| it.0 == name) {
             return Err(ControlError::Invalid(format!(
@@ -75,6 +75,9 @@ fn deploy(
             )));
         }
         let stored = tx.service_by_name(&name).map(|it| &**it);
+        // A restart is no part of a release.
+        let restarts = stored.and_then(|it| Some(it.spec.as_ref()?.task.as_ref()?.force_update));
+        spec.0.task.get_or_insert_default().force_update = restarts.unwrap_or(0);
         let needs_hook = features.pre_deploy()?.is_needed(tx, stored, &spec.0);
         let stage = match needs_hook
             .map_err(|it| ControlError::Invalid(format!("service {name}: {it}")))?

@@ -158,13 +158,6 @@ pub struct UpdateStatus {
     pub message: String,
 }
 
-impl UpdateStatus {
-    /// Whether a rollback has started, is paused or has completed.
-    pub fn is_rollback(&self) -> bool {
-        self.state.starts_with("rollback_")
-    }
-}
-
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ServiceStatus {

@@ -1,4 +1,4 @@
-//! `depends_on`: waiting for services that others need.
+//! `depends_on`: waits for the services that others need, in a deployment without a release.
 
 use std::time::{Duration, Instant};
 
@@ -31,10 +31,7 @@ pub(super) async fn wait(
             return Ok(());
         }
         if !said {
-            context.report(&format!(
-                "Waiting for service {name} {}",
-                expected(condition)
-            ));
+            context.report(&format!("Waiting for service {name} {}", condition.goal()));
             said = true;
         }
         if condition == Condition::Completed && state.has_failed {
@@ -52,14 +49,6 @@ pub(super) async fn wait(
             )));
         }
         tokio::time::sleep(POLL_PAUSE).await;
-    }
-}
-
-fn expected(condition: Condition) -> &'static str {
-    match condition {
-        Condition::Started => "to start",
-        Condition::Healthy => "to be healthy",
-        Condition::Completed => "to complete",
     }
 }
 

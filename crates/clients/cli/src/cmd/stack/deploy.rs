@@ -4,17 +4,20 @@ use std::time::Duration;
 
 use serde_json::Value;
 use skep_client::escape;
+use skep_objects::ids::new_id;
+use skep_release::Options;
 
 use super::digests::Digests;
-use super::dry_run::DryRun;
+use super::dry_run::{DryRun, check_new_images};
 use super::remove::list;
 use super::services::{Deployment, ImageResolution};
 use super::{
-    checked_name, data_labels, digests, files, load_options, of_stack, prune, running_dialect,
-    volumes,
+    checked_name, data_labels, digests, files, load_options, of_stack, prune, release,
+    running_dialect, volumes,
 };
 use crate::cmd::label_warnings;
 use crate::cmd::objects::text;
+use crate::cmd::releases::Releases;
 use crate::cmd::service::{Rollback, not_updated, tagged, wait};
 use crate::compose::{Build, Dialect, LoadOptions, Project, Stack, convert};
 use crate::context::Context;
@@ -44,7 +47,7 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
         .for_each(|warning| eprintln!("{warning}"));
     let resolve = ImageResolution::from_flag(matches.text("resolve-image"))?;
     let is_dry = matches.flag("dry-run");
-    if !matches.given("detach") && !quiet && !is_dry {
+    if !matches.given("detach") && !quiet && !is_dry && !matches.flag("atomic") {
         eprintln!(
             "Since --detach=false was not specified, tasks will be created in the background.\nIn a future release, --detach=false will become the default."
         );
@@ -65,37 +68,75 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
     for spec in &stack.services {
         crate::cmd::manager_support::check_service(context, spec).await?;
     }
-    let built = build_images(context, &loaded.builds, matches).await?;
-    if is_dry {
-        label_warnings::check_services(&stack)?;
-        label_warnings::of_stack(&stack)
+    check_and_deploy(context, matches, &stack, &loaded.builds, running, resolve).await
+}
+
+async fn check_and_deploy(
+    context: &Context,
+    matches: &Matches,
+    stack: &Stack,
+    builds: &[Build],
+    running: Vec<Value>,
+    resolve: ImageResolution,
+) -> Result<(), CliError> {
+    let (name, prunes, is_atomic) = (
+        matches.arg(0),
+        matches.flag("prune"),
+        matches.flag("atomic"),
+    );
+    let release = Options {
+        timeout_seconds: release::timeout_seconds(matches),
+        ..release_options(prunes, is_atomic)
+    };
+    let is_release = (program::is_skep() || is_atomic)
+        && release::check(context, name, stack, &running, &release).await?;
+    let built = build_images(context, builds, matches).await?;
+    let with_auth = matches.flag("with-registry-auth");
+    if matches.flag("dry-run") {
+        label_warnings::check_services(stack)?;
+        label_warnings::of_stack(stack)
             .iter()
             .for_each(|warning| eprintln!("{warning}"));
+        if is_release {
+            let is_built = |image: &str| builds.iter().any(|it| tagged(&it.image) == tagged(image));
+            check_new_images(context, stack, &running, with_auth, is_built).await?;
+        }
         let dry_run = DryRun {
             may_check_new_images: true,
             check_timeout: SERVICES_TIMEOUT,
             context,
-            with_auth: matches.flag("with-registry-auth"),
-            prunes: matches.flag("prune"),
+            with_auth,
+            prunes,
             always_resolves: resolve == ImageResolution::Always,
         };
-        return dry_run.print(name, &stack, SERVICES_TIMEOUT).await;
+        return dry_run.print(name, stack, SERVICES_TIMEOUT).await;
     }
     let options = DeployOptions {
+        release: is_release.then_some(release),
         resolve,
         built,
-        running: loaded.builds.is_empty().then_some(running),
+        running: builds.is_empty().then_some(running),
         registry_timeout: None,
-        with_auth: matches.flag("with-registry-auth"),
-        quiet,
+        with_auth,
+        quiet: matches.flag("quiet"),
         timeout: matches
             .duration("wait-timeout")
             .and_then(|nanos| u64::try_from(nanos).ok())
             .map_or(SERVICES_TIMEOUT, Duration::from_nanos),
-        prunes: matches.flag("prune"),
-        detaches: matches.flag("detach"),
+        prunes,
+        detaches: matches.flag("detach") && (matches.given("detach") || !is_atomic),
     };
-    deploy(context, name, &stack, &options).await
+    deploy(context, name, stack, &options).await
+}
+
+pub(super) fn release_options(prune: bool, atomic: bool) -> Options {
+    Options {
+        request_id: new_id(),
+        description: "deploy".to_owned(),
+        prune,
+        atomic,
+        timeout_seconds: None,
+    }
 }
 
 async fn build_images(
@@ -139,6 +180,8 @@ pub(super) async fn add_compose_labels(
 pub(super) const SERVICES_TIMEOUT: Duration = Duration::from_secs(300);
 
 pub(super) struct DeployOptions {
+    /// `None` updates the services one by one.
+    pub(super) release: Option<Options>,
     pub(super) resolve: ImageResolution,
     pub(super) built: Digests,
     /// The stack's services, if they have just been listed.
@@ -160,7 +203,14 @@ pub(super) async fn deploy(
     stack: &Stack,
     options: &DeployOptions,
 ) -> Result<(), CliError> {
-    if options.prunes {
+    let running = match &options.running {
+        Some(running) => running.clone(),
+        None => list(context, "/services", &of_stack(name)).await?,
+    };
+    if options.release.is_some() {
+        let is_built = |image: &str| options.built.contains_key(&tagged(image));
+        check_new_images(context, stack, &running, options.with_auth, is_built).await?;
+    } else if options.prunes {
         prune::services(context, name, stack).await?;
     }
     let digests = match options.registry_timeout {
@@ -180,27 +230,54 @@ pub(super) async fn deploy(
         configs: files::deploy(context, "config", &stack.configs).await?,
     };
     volumes::deploy(context, stack).await?;
-    let running = match &options.running {
-        Some(running) => running.clone(),
-        None => list(context, "/services", &of_stack(name)).await?,
-    };
-    let deployed = deployment.services(stack, &running).await?;
-    if !options.detaches {
-        for (id, name) in deployed
-            .iter()
-            .filter_map(|(id, name)| Some((id.as_ref()?, name)))
-        {
-            wait(context, id, name, options.quiet, Rollback::IsFailure).await?;
+    match &options.release {
+        Some(release) => {
+            // A rollback needs the objects that would be pruned.
+            let detaches = options.detaches && !(release.atomic && options.prunes);
+            let releases = Releases {
+                context,
+                stack: name,
+                quiet: options.quiet,
+                detaches,
+            };
+            release::submit(releases, &deployment, stack, &running, release).await?;
         }
-        if let Some((_, name)) = deployed.iter().find(|(id, _)| id.is_none()) {
-            return Err(not_updated(name));
-        }
+        None => one_by_one(&deployment, stack, &running, options.detaches).await?,
     }
     prune::superseded(context, &deployment).await?;
     if options.prunes {
         prune::remove_unlisted(context, name, stack).await?;
     }
     Ok(())
+}
+
+/// Deploys the services as Docker's command line does.
+async fn one_by_one(
+    deployment: &Deployment<'_>,
+    stack: &Stack,
+    running: &[Value],
+    detaches: bool,
+) -> Result<(), CliError> {
+    let deployed = deployment.services(stack, running).await?;
+    if detaches {
+        return Ok(());
+    }
+    for (id, name) in &deployed {
+        if let Some(id) = id {
+            wait(
+                deployment.context,
+                id,
+                name,
+                deployment.quiet,
+                Rollback::IsFailure,
+            )
+            .await?;
+        }
+    }
+    deployed
+        .iter()
+        .find(|(id, _)| id.is_none())
+        .map_or(Ok(()), |(_, name)| Err(not_updated(name)))
 }
 
 pub(super) async fn manager_only(context: &Context) -> Result<(), CliError> {

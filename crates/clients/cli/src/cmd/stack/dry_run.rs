@@ -8,11 +8,14 @@ use skep_client::url;
 
 use super::{digests, effects, of_stack, plan, remove};
 use crate::cmd::objects::text;
-use crate::cmd::service::{is_applied, warnings};
+use crate::cmd::service::{is_applied, not_updated, warnings};
 use crate::compose::{IMAGE_LABEL, Stack};
 use crate::context::Context;
 use crate::error::CliError;
 use crate::opts::service_auth_header;
+
+/// Longer than a node waits for a registry.
+const NEW_IMAGE_TIMEOUT: Duration = Duration::from_secs(300);
 
 pub(super) struct DryRun<'a> {
     pub context: &'a Context,
@@ -23,6 +26,41 @@ pub(super) struct DryRun<'a> {
     pub may_check_new_images: bool,
     /// How long the daemon may take to check an image.
     pub check_timeout: Duration,
+}
+
+/// Fails if a service that runs would get an image that cannot be resolved.
+pub(super) async fn check_new_images(
+    context: &Context,
+    stack: &Stack,
+    running: &[Value],
+    with_auth: bool,
+    is_built: impl Fn(&str) -> bool,
+) -> Result<(), CliError> {
+    let run = &DryRun {
+        context,
+        with_auth,
+        prunes: false,
+        always_resolves: false,
+        may_check_new_images: true,
+        check_timeout: NEW_IMAGE_TIMEOUT,
+    };
+    let mut checks = Vec::new();
+    for spec in &stack.services {
+        if !is_built(text(spec, "/TaskTemplate/ContainerSpec/Image")) {
+            checks.push(async move {
+                let answer = run.check_image(spec, running).await?;
+                let refusal = || {
+                    CliError::new(format!(
+                        "{}\n{}",
+                        warnings(&answer, None).join("\n"),
+                        not_updated(text(spec, "/Name"))
+                    ))
+                };
+                is_applied(&answer).then_some(()).ok_or_else(refusal)
+            });
+        }
+    }
+    try_join_all(checks).await.map(drop)
 }
 
 impl DryRun<'_> {

@@ -9,10 +9,12 @@ mod digests;
 mod dry_run;
 mod effects;
 mod files;
+mod history;
 mod list;
 mod logs;
 mod plan;
 mod prune;
+mod release;
 mod remove;
 mod running_dialect;
 mod services;
@@ -41,6 +43,7 @@ pub(super) const COMMANDS: &[Command] = &[
 -q, --quiet
 --resolve-image string=always
 --with-registry-auth
+--atomic
 --build
 --dialect string=auto
 --dry-run
@@ -62,6 +65,24 @@ pub(super) const COMMANDS: &[Command] = &[
 --env-file list
 --profile list",
         |c, m| Box::pin(config(c, m)),
+    ),
+    command(
+        "stack history",
+        &[],
+        "[OPTIONS] STACK [RELEASE]",
+        "Show a stack's releases",
+        Arity::Between(1, 2),
+        "--format string",
+        |c, m| Box::pin(history::history(c, m)),
+    ),
+    command(
+        "stack rollback",
+        &[],
+        "[OPTIONS] STACK [RELEASE]",
+        "Return a stack to its last good release, or to another one",
+        Arity::Between(1, 2),
+        "-d, --detach\n-q, --quiet\n--wait-timeout duration",
+        |c, m| Box::pin(history::rollback(c, m)),
     ),
     command(
         "stack ls",

@@ -1,5 +1,6 @@
 //! Services of a stack.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -52,9 +53,17 @@ pub(super) struct Deployment<'a> {
     pub configs: files::ObjectVersions,
 }
 
+/// A service's request, with the ids of its files and the digest of its image.
+pub(super) struct Prepared {
+    pub spec: Value,
+    pub headers: BTreeMap<String, String>,
+    /// Says that the image has no digest.
+    pub warning: Option<String>,
+}
+
 impl Deployment<'_> {
-    /// Creates or updates all services, each after the ones it depends on. Returns their ids and names. One whose update
-    /// was not applied has no id.
+    /// Creates or updates all services without a release, each after the ones it depends on. Returns their ids and names.
+    /// One whose update was not applied has no id.
     pub(super) async fn services(
         &self,
         stack: &Stack,
@@ -74,7 +83,7 @@ impl Deployment<'_> {
                         ))
                     })?;
             }
-            let service = known.iter().find(|known| text(known, "/Spec/Name") == name);
+            let service = find(known, spec);
             let id = self.deploy_service(spec.clone(), &name, service).await?;
             deployed.push((id, name));
         }
@@ -83,99 +92,92 @@ impl Deployment<'_> {
 
     async fn deploy_service(
         &self,
-        mut spec: Value,
+        spec: Value,
         name: &str,
         known: Option<&Value>,
     ) -> Result<Option<String>, CliError> {
-        files::fill_ids(self.context, &mut spec, &self.secrets, &self.configs).await?;
-        let image = text(&spec, "/TaskTemplate/ContainerSpec/Image").to_owned();
-        let auth = service_auth_header(self.context, &image, self.with_auth)?;
-        match known {
+        let Prepared {
+            spec,
+            headers,
+            warning,
+        } = self.prepare(spec, known).await?;
+        let headers = Vec::from_iter(headers.iter().map(|it| (it.0.as_str(), it.1.as_str())));
+        let (verb, answer) = match known {
             Some(service) => {
-                self.context.report(&format!(
-                    "Updating service {name} (id: {})",
-                    text(service, "/ID")
-                ));
-                self.update(spec, service, &image, &auth)
-                    .await
-                    .map_err(|error| {
-                        CliError::new(format!(
-                            "failed to update service {name}: {}",
-                            error.message
-                        ))
-                    })
+                let id = text(service, "/ID");
+                self.context
+                    .report(&format!("Updating service {name} (id: {id})"));
+                let path = format!("/services/{id}");
+                (
+                    "update",
+                    Update::of(&path, service)
+                        .headers(&headers)
+                        .send(self.context, &spec)
+                        .await,
+                )
             }
             None => {
                 self.context.report(&format!("Creating service {name}"));
-                self.create(spec, &image, &auth)
-                    .await
-                    .map(Some)
-                    .map_err(|error| {
-                        CliError::new(format!(
-                            "failed to create service {name}: {}",
-                            error.message
-                        ))
-                    })
+                let client = &self.context.client;
+                (
+                    "create",
+                    client
+                        .json_with(
+                            http::Method::POST,
+                            "/services/create",
+                            Some(&spec),
+                            &headers,
+                        )
+                        .await,
+                )
             }
-        }
+        };
+        let answer = answer
+            .map_err(|error| CliError::new(format!("failed to {verb} service {name}: {error}")))?;
+        warnings(&answer, warning)
+            .iter()
+            .for_each(|it| self.context.warn(it));
+        Ok(is_applied(&answer).then(|| text(known.unwrap_or(&answer), "/ID").to_owned()))
     }
 
-    async fn create(&self, mut spec: Value, image: &str, auth: &str) -> Result<String, CliError> {
-        if self.resolve == ImageResolution::Never && !self.is_built(image) {
-            put_image(&mut spec, &tagged(image));
-        } else {
-            // As with Docker, there is no warning if the registry does not answer.
-            self.pin(&mut spec, image, auth).await;
-        }
-        let headers = self.headers(auth, image, self.resolve != ImageResolution::Never);
-        let client = &self.context.client;
-        let answer = client
-            .json_with(
-                http::Method::POST,
-                "/services/create",
-                Some(&spec),
-                &headers,
-            )
-            .await?;
-        self.print_warnings(&answer, None);
-        Ok(text(&answer, "/ID").to_owned())
-    }
-
-    async fn update(
+    pub(super) async fn prepare(
         &self,
         mut spec: Value,
-        service: &Value,
-        image: &str,
-        auth: &str,
-    ) -> Result<Option<String>, CliError> {
-        let was = service["Spec"]["Labels"][IMAGE_LABEL]
-            .as_str()
-            .unwrap_or_default();
-        let is_changed = was != image;
+        known: Option<&Value>,
+    ) -> Result<Prepared, CliError> {
+        files::fill_ids(self.context, &mut spec, &self.secrets, &self.configs).await?;
+        let image = &text(&spec, "/TaskTemplate/ContainerSpec/Image").to_owned();
+        let auth = service_auth_header(self.context, image, self.with_auth)?;
+        let unchanged = known.filter(|it| it["Spec"]["Labels"][IMAGE_LABEL] == *image);
         let looks_up = self.resolve == ImageResolution::Always
             || self.is_built(image)
-            || (self.resolve == ImageResolution::Changed && is_changed);
-        let mut warning = None;
-        if looks_up {
-            if !self.pin(&mut spec, image, auth).await {
-                warning = unpinned(&tagged(image));
-                if !is_changed && self.digests.contains_key(image) {
-                    // A registry that does not answer is no reason to replace tasks.
-                    keep_image(&mut spec, service);
-                }
-            }
-        } else if !is_changed {
+            || (self.resolve == ImageResolution::Changed && unchanged.is_none());
+        let is_unresolved = looks_up && !self.pin(&mut spec, image, &auth).await;
+        // A registry that does not answer is no reason to replace tasks.
+        if let Some(service) =
+            unchanged.filter(|_| !looks_up || is_unresolved && self.digests.contains_key(image))
+        {
             keep_image(&mut spec, service);
         }
-        spec["TaskTemplate"]["ForceUpdate"] =
-            service["Spec"]["TaskTemplate"]["ForceUpdate"].clone();
-        let id = text(service, "/ID");
-        let path = format!("/services/{id}");
-        let headers = self.headers(auth, image, looks_up);
-        let update = Update::of(&path, service).headers(&headers);
-        let answer = update.send(self.context, &spec).await?;
-        self.print_warnings(&answer, warning);
-        Ok(is_applied(&answer).then(|| id.to_owned()))
+        match known {
+            Some(service) => {
+                spec["TaskTemplate"]["ForceUpdate"] =
+                    service["Spec"]["TaskTemplate"]["ForceUpdate"].clone()
+            }
+            None if !looks_up => put_image(&mut spec, &tagged(image)),
+            None => {}
+        }
+        let headers = self.headers(&auth, image, looks_up).into_iter();
+        Ok(Prepared {
+            spec,
+            headers: headers
+                .map(|it| (it.0.to_owned(), it.1.to_owned()))
+                .collect(),
+            // As with Docker, a new service gets no warning.
+            warning: known
+                .filter(|_| is_unresolved)
+                .and_then(|_| unpinned(&tagged(image))),
+        })
     }
 
     /// Sets the image with its digest. Returns false if the registry did not answer.
@@ -215,12 +217,11 @@ impl Deployment<'_> {
     fn is_built(&self, image: &str) -> bool {
         self.built.contains_key(&tagged(image))
     }
+}
 
-    fn print_warnings(&self, answer: &Value, unpinned: Option<String>) {
-        for warning in warnings(answer, unpinned) {
-            self.context.warn(&warning);
-        }
-    }
+/// The running service with this spec's name.
+pub(super) fn find<'a>(running: &'a [Value], spec: &Value) -> Option<&'a Value> {
+    running.iter().find(|it| it["Spec"]["Name"] == spec["Name"])
 }
 
 /// Leaves a service the image that it has.

@@ -6,11 +6,13 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use skep_client::Client;
+use skep_release::Options;
 use tokio::sync::Semaphore;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
 use super::deploy::{
     DeployOptions, SERVICES_TIMEOUT, add_compose_labels, deploy, external_networks, manager_only,
+    release_options,
 };
 use super::dry_run::DryRun;
 use super::services::ImageResolution;
@@ -43,6 +45,8 @@ pub struct StackText {
     pub authors_config_dir: Option<PathBuf>,
     /// Whether what the file does not have is removed.
     pub prunes: bool,
+    /// Whether the deployment waits for its tasks, and is rolled back if it fails.
+    pub is_atomic: bool,
 }
 
 impl StackText {
@@ -116,6 +120,19 @@ impl StackText {
         Ok((warnings, stack))
     }
 
+    /// `None` if the managers do not support releases.
+    async fn checked_release(
+        &self,
+        context: &Context,
+        stack: &Stack,
+    ) -> Result<Option<Options>, CliError> {
+        let running = super::remove::list(context, "/services", &of_stack(&self.name)).await?;
+        let options = release_options(self.prunes, self.is_atomic);
+        let is_release =
+            super::release::check(context, &self.name, stack, &running, &options).await?;
+        Ok(is_release.then_some(options))
+    }
+
     /// The services that the file describes, as the API takes them, and warnings for its author.
     pub async fn check(&self) -> Result<Value, CliError> {
         let (warnings, stack, _) = self.load().await?;
@@ -136,6 +153,9 @@ impl StackText {
     ) -> Result<Value, CliError> {
         let context = self.context(client, unbounded_channel().0);
         let (warnings, stack) = self.prepare(&context).await?;
+        if may_check_new_images {
+            self.checked_release(&context, &stack).await?;
+        }
         let dry_run = DryRun {
             context: &context,
             with_auth: self.is_authors_process(),
@@ -165,6 +185,7 @@ impl StackText {
         let (warnings, stack) = self.prepare(context).await?;
         warnings.iter().for_each(|warning| context.warn(warning));
         let options = DeployOptions {
+            release: self.checked_release(context, &stack).await?,
             resolve: ImageResolution::Always,
             built: super::digests::Digests::new(),
             running: None,
@@ -173,7 +194,7 @@ impl StackText {
             quiet: true,
             timeout: SERVICES_TIMEOUT,
             prunes: self.prunes,
-            detaches: true,
+            detaches: !self.is_atomic,
         };
         deploy(context, &self.name, &stack, &options).await
     }

@@ -1,0 +1,137 @@
+//! Submits a stack's release, and follows it.
+
+use std::time::{Duration, Instant};
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::json;
+use skep_client::escape;
+use skep_release::{Accepted, Release, State};
+
+use super::typed::decode;
+use crate::context::Context;
+use crate::error::{CliError, ErrorCause, cause_of};
+
+/// Covers an election, and the restart of the manager that the client uses.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
+/// The leader answers within 10 seconds, also if nothing has happened.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
+
+#[derive(Clone, Copy)]
+pub(super) struct Releases<'a> {
+    pub context: &'a Context,
+    pub stack: &'a str,
+    pub quiet: bool,
+    /// Follows a release only until all its specs are applied.
+    pub detaches: bool,
+}
+
+/// Whether a manager is a dockerd or an earlier release. A proxy in front of the API may refuse unknown routes too.
+pub(super) fn is_unsupported(error: &CliError) -> bool {
+    matches!(error.status, Some(403 | 405 | 501)) || cause_of(error) == ErrorCause::NoRoute
+}
+
+impl Releases<'_> {
+    /// `route` is `check`, `releases` or `rollback`. The request may be sent more than once.
+    pub async fn post(&self, route: &str, request: &impl Serialize) -> Result<Accepted, CliError> {
+        let (path, body) = (
+            format!("/stacks/{}/{route}", escape(self.stack)),
+            json!(request),
+        );
+        retry(|| self.context.client.post(&path, &body)).await
+    }
+
+    /// Prints the release's warnings and log. If it is rolled back, this waits for that too.
+    pub async fn follow(&self, accepted: Accepted) -> Result<(), CliError> {
+        accepted
+            .warnings
+            .iter()
+            .for_each(|it| self.context.warn(it));
+        let release = self.watch(accepted.number).await?;
+        if matches!(release.state, State::Running | State::Succeeded) {
+            return Ok(());
+        }
+        let stack = self.stack;
+        let outcome = match release.rolled_back_by {
+            Some(number) => {
+                self.context.report(&format!(
+                    "Release {} has failed, rolling back",
+                    release.number
+                ));
+                match self
+                    .watch(number)
+                    .await
+                    .map_or_else(|it| it.message, |it| it.error)
+                    .as_str()
+                {
+                    "" => "It was rolled back.".to_owned(),
+                    error => format!("Its rollback has failed too: {error}"),
+                }
+            }
+            None if release.changed.is_empty() => "It has changed no service.".to_owned(),
+            None => format!(
+                "It has changed {}. See: skep stack history {stack}",
+                release.changed.join(", ")
+            ),
+        };
+        Err(CliError::new(format!(
+            "{}\nRelease {} of stack {stack} did not succeed. {outcome}",
+            release.error, release.number
+        )))
+    }
+
+    async fn watch(&self, number: u64) -> Result<Release, CliError> {
+        let mut printed = 0;
+        loop {
+            let path = format!(
+                "/stacks/{}/releases/{number}?after={printed}",
+                escape(self.stack)
+            );
+            let get = || async {
+                let answer =
+                    tokio::time::timeout(ANSWER_TIMEOUT, self.context.client.get(&path)).await;
+                answer.unwrap_or_else(|_| Err(CliError::new("the manager does not answer")))
+            };
+            let release: Release =
+                retry(get)
+                    .await
+                    .map_err(|error| match error.is_not_found() {
+                        true => CliError::new(format!("stack {} was removed", self.stack)),
+                        false => CliError::new(format!(
+                            "{error}\nRelease {number} continues. See: skep stack history {}",
+                            self.stack
+                        )),
+                    })?;
+            let is_progress =
+                |line: &str| line.starts_with("Waiting ") || line.starts_with("Service ");
+            for line in release
+                .log
+                .iter()
+                .skip(printed)
+                .filter(|it| !(self.quiet && is_progress(it)))
+            {
+                self.context.report(line);
+            }
+            printed = printed.max(release.log.len());
+            if release.state != State::Running || self.detaches && release.is_applied {
+                return Ok(release);
+            }
+        }
+    }
+}
+
+async fn retry<T: DeserializeOwned, F>(request: impl Fn() -> F) -> Result<T, CliError>
+where
+    F: Future<Output = Result<serde_json::Value, CliError>>,
+{
+    let deadline = Instant::now() + RETRY_TIMEOUT;
+    loop {
+        match request().await {
+            Err(error)
+                if matches!(error.status, None | Some(502..=504)) && Instant::now() < deadline => {}
+            answer => return decode(answer?),
+        }
+        tokio::time::sleep(RETRY_PAUSE).await;
+    }
+}
