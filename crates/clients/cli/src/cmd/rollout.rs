@@ -1,18 +1,23 @@
 //! Implements `secret update` and `config update`: creates a new version and rolls it out to the
 //! services that use the name.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 use skep_client::url;
 use skep_objects::api::service::Service;
+use skep_objects::{ids::new_id, labels::STACK, service_image::KEEP_IMAGE};
+use skep_release::{Options, ReleaseRequest, ServiceRequest};
 
 use super::objects::text;
-use super::service::wait;
+use super::releases::{Releases, is_unsupported};
+use super::service::{Rollback, wait};
+use super::typed::decode;
 use super::versions::{self, Version};
 use crate::cmd::versioned::Update;
 use crate::context::Context;
 use crate::error::{CliError, join};
+use crate::json::elements;
 
 pub(super) struct Rollout<'a> {
     pub context: &'a Context,
@@ -26,54 +31,168 @@ pub(super) struct Rollout<'a> {
     pub keeps_failed: bool,
 }
 
-/// A service that was switched to the new version.
-struct SwitchedService {
+/// A service that uses any version.
+struct User {
     id: String,
     name: String,
+    service: Value,
+    /// With the new version.
+    spec: Value,
+    /// It had another version.
+    is_switched: bool,
 }
 
 impl Rollout<'_> {
-    /// Creates the version and switches every service to it. If one of them fails, everything is rolled
-    /// back.
+    /// Creates the version unless it is the newest, and switches every service to it. If one of them fails, everything is
+    /// rolled back.
     pub(super) async fn run(&self, body: Value) -> Result<(), CliError> {
         let (kind, name) = (self.kind, self.name);
         let known = versions::versions(self.context, kind, name).await?;
         let Some(newest) = known.last() else {
             return Err(CliError::new(format!("no such {kind}: {name}")));
         };
-        if self.is_same(newest, &body).await? {
-            println!("{name}");
-            return Ok(());
-        }
-        let number = newest.number + 1;
-        let body = with_settings(body, newest);
-        let version = versions::create(self.context, kind, name, number, body).await?;
-        println!("{name}");
-        let ids = known
-            .iter()
-            .map(|version| version.id().to_owned())
-            .collect();
-        let switched = self.switch_services(&ids, &version).await;
-        let outcome = match switched {
-            (switched, Ok(())) if self.detach => {
-                if switched.is_empty() {
-                    versions::remove_superseded(self.context, kind, name).await?;
-                }
-                return Ok(());
+        let is_new = !self.is_same(newest, &body).await?;
+        let version = match is_new {
+            true => {
+                versions::create(
+                    self.context,
+                    kind,
+                    name,
+                    newest.number + 1,
+                    with_settings(body, newest),
+                )
+                .await?
             }
-            (switched, Ok(())) => self
-                .wait_for_services(&switched)
-                .await
-                .map_err(|e| (switched, e)),
-            (switched, Err(error)) => Err((switched, error)),
+            false => newest.clone(),
         };
-        match outcome {
-            Ok(()) => {
-                versions::remove_superseded(self.context, kind, name).await?;
-                Ok(())
+        println!("{name}");
+        let users = self.users(&known, &version).await?;
+        match self.switch(&users, &version).await {
+            Ok(()) if self.detach && !users.is_empty() => Ok(()),
+            Ok(()) => versions::remove_superseded(self.context, kind, name)
+                .await
+                .map(drop),
+            Err(error) if self.keeps_failed => Err(error),
+            Err(error) => Err(self.undo(&users, &version, is_new, error).await),
+        }
+    }
+
+    async fn users(&self, known: &[Version], version: &Version) -> Result<Vec<User>, CliError> {
+        let ids: BTreeSet<_> = known.iter().map(|it| it.id().to_owned()).collect();
+        let mut users = Vec::new();
+        for service in elements(&self.context.client.get("/services").await?) {
+            let (mut spec, typed) = (service["Spec"].clone(), decode::<Service>(service.clone())?);
+            let is_switched = versions::switch_references(&mut spec, self.kind, &ids, version);
+            // The tasks of a spec that has the version may still lack it. A job would only run again.
+            let is_user = is_switched || self.uses(service, version) && !typed.spec.mode.is_job();
+            if is_user && spec["Labels"][skep_objects::ONE_OFF_LABEL].is_null() {
+                users.push(User {
+                    id: typed.id,
+                    name: typed.spec.name,
+                    service: service.clone(),
+                    spec,
+                    is_switched,
+                });
             }
-            Err((_, error)) if self.keeps_failed => Err(error),
-            Err((switched, error)) => Err(self.undo(switched, &version, error).await),
+        }
+        Ok(users)
+    }
+
+    fn uses(&self, service: &Value, version: &Version) -> bool {
+        versions::referenced_ids(&[json!({"Spec": service["Spec"]})], self.kind)
+            .contains(version.id())
+    }
+
+    /// Each stack gets a release. The other services are updated together.
+    async fn switch(&self, users: &[User], version: &Version) -> Result<(), CliError> {
+        let (mut stacks, mut others) = (BTreeMap::<&str, Vec<&User>>::new(), Vec::new());
+        for user in users {
+            match user.spec["Labels"][STACK]
+                .as_str()
+                .filter(|it| !it.is_empty())
+            {
+                Some(stack) => stacks.entry(stack).or_default().push(user),
+                None => others.push(user),
+            }
+        }
+        for (stack, users) in stacks {
+            match self.release(stack, &users).await {
+                Err(error) if is_unsupported(&error) => others.extend(users),
+                result => result?,
+            }
+        }
+        for User {
+            id,
+            name,
+            service,
+            spec,
+            ..
+        } in others.iter().filter(|it| it.is_switched)
+        {
+            let updated = self.update(service, spec, &[]).await;
+            updated.map_err(|error| {
+                CliError::new(format!("failed to update service {name}: {error}"))
+            })?;
+            if !self.quiet {
+                println!("Updating service {name} (id: {id})");
+            }
+        }
+        for user in others.iter().filter(|_| !self.detach) {
+            let waited = self.wait_for(user, version).await;
+            waited.map_err(|error| CliError::new(format!("service {}: {error}", user.name)))?;
+        }
+        Ok(())
+    }
+
+    async fn release(&self, stack: &str, users: &[&User]) -> Result<(), CliError> {
+        let services = users.iter().map(|it| ServiceRequest {
+            spec: it.spec.clone(),
+            headers: [(KEEP_IMAGE.0.to_owned(), KEEP_IMAGE.1.to_owned())].into(),
+            depends_on: None,
+        });
+        let options = Options {
+            request_id: new_id(),
+            description: format!("update of {} {}", self.kind, self.name),
+            atomic: !self.keeps_failed,
+            ..Options::default()
+        };
+        let request = ReleaseRequest {
+            options,
+            services: services.collect(),
+            ..ReleaseRequest::default()
+        };
+        let releases = Releases {
+            context: self.context,
+            stack,
+            quiet: self.quiet,
+            detaches: self.detach,
+        };
+        releases
+            .follow(releases.post("releases", &request).await?)
+            .await
+    }
+
+    /// Also fails if the service was rolled back, as by `--update-failure-action rollback`.
+    async fn wait_for(&self, user: &User, version: &Version) -> Result<(), CliError> {
+        wait(
+            self.context,
+            &user.id,
+            &user.name,
+            self.quiet,
+            Rollback::IsNoFailure,
+        )
+        .await?;
+        let service = self
+            .context
+            .client
+            .get(&format!("/services/{}", user.id))
+            .await?;
+        match self.uses(&service, version) {
+            true => Ok(()),
+            false => Err(CliError::new(format!(
+                "rolled back: {}",
+                text(&service, "/UpdateStatus/Message")
+            ))),
         }
     }
 
@@ -91,38 +210,6 @@ impl Rollout<'_> {
         }
     }
 
-    async fn switch_services(
-        &self,
-        ids: &BTreeSet<String>,
-        version: &Version,
-    ) -> (Vec<SwitchedService>, Result<(), CliError>) {
-        let mut switched = Vec::new();
-        let services = match self.context.client.get("/services").await {
-            Ok(services) => services,
-            Err(error) => return (switched, Err(error)),
-        };
-        for service in services.as_array().into_iter().flatten() {
-            let mut spec = service["Spec"].clone();
-            let is_one_off = spec["Labels"][skep_objects::ONE_OFF_LABEL].is_string();
-            if is_one_off || !versions::switch_references(&mut spec, self.kind, ids, version) {
-                continue;
-            }
-            let name = text(service, "/Spec/Name");
-            if let Err(error) = self.update(service, &spec, &[]).await {
-                let text = format!("failed to update service {name}: {}", error.message);
-                return (switched, Err(CliError::new(text)));
-            }
-            if !self.quiet {
-                println!("Updating service {name} (id: {})", text(service, "/ID"));
-            }
-            switched.push(SwitchedService {
-                id: text(service, "/ID").to_owned(),
-                name: name.to_owned(),
-            });
-        }
-        (switched, Ok(()))
-    }
-
     async fn update(
         &self,
         service: &Value,
@@ -131,57 +218,31 @@ impl Rollout<'_> {
     ) -> Result<(), CliError> {
         let query = [&[("registryAuthFrom", "spec")], more].concat();
         let path = format!("/services/{}", text(service, "/ID"));
-        let update = Update::of(&path, service).query(&query);
+        let update = Update::of(&path, service)
+            .query(&query)
+            .headers(&[KEEP_IMAGE]);
         update.send(self.context, spec).await?;
         Ok(())
     }
 
-    async fn wait_for_services(&self, switched: &[SwitchedService]) -> Result<(), CliError> {
-        for service in switched {
-            wait(
-                self.context,
-                &service.id,
-                &service.name,
-                self.quiet,
-                super::service::Rollback::IsNoFailure,
-            )
-            .await
-            .and(self.check_not_rolled_back(service).await)
-            .map_err(|error| {
-                CliError::new(format!("service {}: {}", service.name, error.message))
-            })?;
-        }
-        Ok(())
-    }
-
-    /// Refuses to continue if the service was rolled back, which happens automatically with
-    /// `--update-failure-action rollback`.
-    async fn check_not_rolled_back(&self, service: &SwitchedService) -> Result<(), CliError> {
-        let path = format!("/services/{}", service.id);
-        let service: Service = super::typed::get(&self.context.client, &path).await?;
-        if let Some(status) = service.update_status.filter(|it| it.is_rollback()) {
-            return Err(CliError::new(format!("rolled back: {}", status.message)));
-        }
-        Ok(())
-    }
-
-    /// Rolls the services back and removes the version. Returns the first error.
+    /// Rolls the services back and removes a new version. Returns all errors.
     async fn undo(
         &self,
-        switched: Vec<SwitchedService>,
+        users: &[User],
         version: &Version,
+        is_new: bool,
         cause: CliError,
     ) -> CliError {
         let mut errors = vec![cause];
-        for service in switched {
-            if let Err(error) = self.roll_back(&service, version).await {
+        for service in users.iter().filter(|it| it.is_switched) {
+            if let Err(error) = self.roll_back(service, version).await {
                 errors.push(CliError::new(format!(
                     "failed to roll back service {}: {}",
                     service.name, error.message
                 )));
             }
         }
-        if errors.len() == 1 {
+        if errors.len() == 1 && is_new {
             let path = format!("/{}s/{}", self.kind, version.id());
             match self.context.client.delete(&path).await {
                 Ok(_) => errors.push(CliError::new(format!(
@@ -194,18 +255,10 @@ impl Rollout<'_> {
         join(errors).err().unwrap_or_else(|| CliError::silent(1))
     }
 
-    async fn roll_back(
-        &self,
-        switched: &SwitchedService,
-        version: &Version,
-    ) -> Result<(), CliError> {
+    async fn roll_back(&self, switched: &User, version: &Version) -> Result<(), CliError> {
         let path = format!("/services/{}", switched.id);
         let service = self.context.client.get(&path).await?;
-        let used = versions::referenced_ids(
-            &[json!({"Spec": service["Spec"], "PreviousSpec": null})],
-            self.kind,
-        );
-        if used.contains(version.id()) {
+        if self.uses(&service, version) {
             if !self.quiet {
                 println!("Rolling back service {}", switched.name);
             }
