@@ -90,6 +90,7 @@ fn may_be_one_shot(spec: &Value) -> bool {
     task["RestartPolicy"].is_null()
         && (check.is_null() || check["Test"][0] == "NONE")
         && spec["EndpointSpec"]["Ports"].is_null()
+        && task["ContainerSpec"]["Labels"][skep_objects::PORTS_LABEL].is_null()
         && spec["Labels"][HTTP_LABEL].is_null()
         && spec["UpdateConfig"].is_null()
 }
