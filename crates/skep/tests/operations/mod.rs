@@ -5,6 +5,7 @@ mod contexts;
 mod election;
 mod hooks;
 mod rejections;
+mod releases;
 mod running_stack;
 mod schedules;
 mod secret_variables;

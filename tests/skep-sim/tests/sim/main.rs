@@ -4,6 +4,7 @@
 
 mod backups;
 mod hooks;
+mod releases;
 mod schedules;
 mod swarm;
 mod volumes;

@@ -1,4 +1,5 @@
-//! A client of the control API. It repeats a request that an election has interrupted. A scenario has one service.
+//! A client of the control API. It repeats a request that an election has interrupted. A scenario has one service, or
+//! one stack.
 
 use skep_manager::parts::ControlServer;
 use skep_objects::jobs::Run;
@@ -8,12 +9,16 @@ use skep_objects::swarmkit::{
     Annotations, ContainerSpec, CreateServiceRequest, GetServiceRequest, ReplicatedJob,
     ReplicatedService, Service, ServiceSpec, TaskSpec, UpdateNodeRequest, UpdateServiceRequest,
 };
+use skep_release::Release;
+use skep_releases::messages::{Action, Query, Submission};
+use skep_rpc::skep_v1::releases_client::ReleasesClient;
 use skep_rpc::swarmkit::control_server::Control as _;
 use tonic::{Code, Request, Status};
 
 use super::Swarm;
 
 const NAME: &str = "app";
+pub const STACK: &str = "shop";
 const MAX_RETRIES: usize = 10;
 
 impl Swarm<'_> {
@@ -42,6 +47,45 @@ impl Swarm<'_> {
         });
         let control = self.control();
         self.complete(async move { control.update_service(request).await.map(drop) })
+    }
+
+    /// Returns the number of the release, or why it was refused.
+    pub fn submit(&mut self, action: Action) -> Result<u64, String> {
+        let text = serde_json::to_vec(&Submission {
+            stack: STACK.to_owned(),
+            action,
+        })
+        .unwrap();
+        let mut answer = Err(String::new());
+        for _ in 0..MAX_RETRIES {
+            let (mut client, text) = (
+                ReleasesClient::new(self.managers.serving().unwrap().routes.clone()),
+                text.clone(),
+            );
+            answer = answer.or_else(|_| {
+                let answer = self.complete(async move { client.submit(text).await });
+                answer
+                    .map(|it| it.into_inner())
+                    .map_err(|it| it.message().to_owned())
+            });
+        }
+        answer
+    }
+
+    /// The newest first. Empty until a new leader serves them.
+    pub fn releases(&self) -> Vec<Release> {
+        let query = Query {
+            stack: STACK.to_owned(),
+            number: None,
+            after_lines: None,
+        };
+        let mut client = ReleasesClient::new(self.managers.serving().unwrap().routes.clone());
+        let answer = self
+            .runtime
+            .block_on(client.list(serde_json::to_vec(&query).unwrap()));
+        answer
+            .map(|it| serde_json::from_slice(it.get_ref()).unwrap())
+            .unwrap_or_default()
     }
 
     pub fn drain(&mut self, id: &str) {

@@ -185,6 +185,7 @@ impl Manager {
             SteppedMember::open(config, Arc::new(SimDisk::new()), clock.clone(), salt).unwrap();
         let features: Vec<Arc<dyn LeaderService>> = vec![
             Arc::new(Jobs(Arc::new(Daemon))),
+            Arc::new(skep_releases::Releases::new(Daemon)),
             Arc::new(ReplicationLeader::default()),
         ];
         let features = LeaderServices::new(Default::default(), features);
@@ -200,6 +201,13 @@ impl Clock for WallClock {
     fn now(&self) -> Timestamp {
         let start = self.start_seconds.load(Ordering::Relaxed).unsigned_abs();
         (UNIX_EPOCH + Duration::from_secs(start) + self.start.elapsed()).into()
+    }
+}
+
+#[skep_async_trait::async_trait]
+impl skep_releases::TaskOutput for Daemon {
+    async fn last_lines(&self, task: &str) -> String {
+        skep_jobs::Daemon::last_lines(self, task).await
     }
 }
 

@@ -33,7 +33,7 @@ use skep_store::{Tx, TxError, View};
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::Instant;
 
-pub use self::client::{container_of, job, service};
+pub use self::client::{STACK, container_of, job, service};
 use self::managers::Managers;
 pub use self::managers::{LAST_LINES, Outcome, START};
 pub use self::worker::Container;
