@@ -15,6 +15,7 @@ use crate::soak::schedule::Client;
 use crate::soak::site::{HOSTS, MANAGERS, Site, get};
 use crate::soak::stack::{TRAEFIK_PORT, WEB};
 
+const STACKS: [&str; 3] = ["shop", "plain", "project"];
 const CONVERGENCE_DEADLINE: Duration = Duration::from_secs(120);
 /// After this time of failures, the doctor has to know.
 const HONESTY_DELAY: Duration = Duration::from_secs(10);
@@ -49,6 +50,7 @@ fn await_service_with(site: &Site, mut meanwhile: impl FnMut()) {
         std::thread::sleep(POLL_PAUSE);
         meanwhile();
         nodes_are_ready(site)?;
+        releases_have_ended(site)?;
         tasks_run_one_image(site)?;
         pages_are_served(site, since)?;
         let has_row = site.writers.rows().last().is_some_and(|row| {
@@ -73,6 +75,14 @@ fn nodes_are_ready(site: &Site) -> Result<(), String> {
         require(is_whole, || manager.docker(&["node", "ls"]).stdout)?;
     }
     Ok(())
+}
+
+/// The next step's update or rollback would fail a release that still monitors its tasks.
+fn releases_have_ended(site: &Site) -> Result<(), String> {
+    STACKS.into_iter().try_for_each(|stack| {
+        let all = get(site.host(0), &format!("/stacks/{stack}/releases"))?;
+        require(all[0]["State"] != "running", || all[0].to_string())
+    })
 }
 
 /// By the containers on all hosts, and not by what the managers believe.
@@ -226,7 +236,7 @@ pub fn check_safety(site: &mut Site, fault: Option<SystemTime>) {
 
 /// The ids of the tasks that are to run.
 pub fn task_ids(site: &Site) -> BTreeSet<String> {
-    let ids = ["shop", "plain", "project"].map(|stack| {
+    let ids = STACKS.map(|stack| {
         let line = format!("stack ps -q --filter desired-state=running {stack}");
         site.run(Client::Skep(0), &line).ok()
     });

@@ -13,6 +13,7 @@ mod operations;
 mod outages;
 mod peers;
 mod probes;
+mod releases;
 mod schedule;
 mod site;
 mod stack;
@@ -101,6 +102,7 @@ fn run(site: &mut Site, step: &Step) {
     match step {
         Step::Action(action, client) => actions::run(site, *action, *client),
         Step::KillLeaderAtTick(delay) => operations::kill_leader_at_tick(site, *delay),
+        Step::KillDuringRelease(phase) => releases::kill_client_and_leader(site, *phase),
         Step::Fault(fault, seconds) => faults::run(site, *fault, *seconds),
     }
     invariants::await_convergence(site);
@@ -119,7 +121,9 @@ fn run(site: &mut Site, step: &Step) {
             lost_requests.is_empty(),
             "requests were lost: {lost_requests:#?}"
         ),
-        Step::Fault(..) | Step::KillLeaderAtTick(_) => invariants::await_quiet_doctor(site),
+        Step::Fault(..) | Step::KillLeaderAtTick(_) | Step::KillDuringRelease(_) => {
+            invariants::await_quiet_doctor(site);
+        }
     }
     invariants::check_safety(site, matches!(step, Step::Fault(..)).then_some(begun));
     hygiene::check_logs(site, begun.elapsed().unwrap());

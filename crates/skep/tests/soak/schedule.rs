@@ -15,6 +15,16 @@ pub enum Step {
     Fault(Fault, u64),
     /// So many milliseconds after the tick of a schedule, and the deployment of a hook.
     KillLeaderAtTick(u64),
+    /// Kills the client and the leader.
+    KillDuringRelease(ReleasePhase),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ReleasePhase {
+    Stored,
+    HookRuns,
+    /// One service has its new spec, and the other waits for it.
+    HalfApplied,
 }
 
 /// The command line that an action uses, and the index of the manager that it talks to.
@@ -184,6 +194,18 @@ pub fn draw(seed: u64, count: u64, has_old_workers: bool) -> Vec<Step> {
     }
     for step in local_data_steps(rng, count) {
         steps.insert(rng.random_range(0..=steps.len()), step);
+    }
+    let mut phases = [
+        ReleasePhase::Stored,
+        ReleasePhase::HookRuns,
+        ReleasePhase::HalfApplied,
+    ];
+    phases.shuffle(rng);
+    for (_, phase) in (0..count.div_ceil(8)).zip(phases.into_iter().cycle()) {
+        steps.insert(
+            rng.random_range(0..=steps.len()),
+            Step::KillDuringRelease(phase),
+        );
     }
     steps.push(last);
     steps
