@@ -13,6 +13,7 @@ const BENCHES: &[(&str, &str, &str, &str)] = &[
     ("build", "skep-bench", "--bin", "builds"),
     ("adopt", "skep-bench", "--bin", "adopt"),
     ("cluster", "skep-bench", "--bin", "cluster"),
+    ("stacks", "skep-bench", "--bin", "stacks"),
     ("scale", "skep-bench", "--bin", "scale"),
     ("idle", "skep-bench", "--bin", "idle"),
     ("images", "skep-bench", "--bin", "images"),

@@ -22,7 +22,11 @@ pub use table::{Figures, Unit, print};
 pub use times::Times;
 
 /// The program as packages ship it, whichever profile the bench itself has: `target/…/dist/skep`.
+/// `SKEP_PROGRAM` names another one.
 pub fn program() -> Result<PathBuf> {
+    if let Some(named) = std::env::var_os("SKEP_PROGRAM") {
+        return Ok(std::path::absolute(named)?);
+    }
     let bench = std::env::current_exe()?;
     let program = bench
         .ancestors()
