@@ -217,6 +217,8 @@ table! {
             "The volume has former content of the replicated volume, or was replaced by the move, with this id";
         INCOMING_LABEL = "skep.incoming", [Volume], any, "", "",
             "The volume is an incomplete copy for the move with this id, and is removed if that fails";
+        IMAGE_VOLUME_LABEL = "skep.image-volume", [Volume], any, "", "",
+            "A Compose service mounts the volume because its image declares a `VOLUME`";
         ADOPT_DRAINED_LABEL = "skep.adopt.drained", [Node], any, "", "",
             "`skep adopt` has drained the node, and will activate it again";
         ONE_OFF_LABEL = "skep.one-off", [Service], any, "", "", "The job is a one-off task or a pre-deploy hook of the service with this id";

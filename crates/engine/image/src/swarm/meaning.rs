@@ -3,7 +3,7 @@
 use skep_objects::reference::Reference;
 
 use super::Source;
-use crate::manifest::{ParsedManifest, parse};
+use crate::manifest::{FetchedManifest, ParsedManifest, choose, parse};
 use crate::registry::platforms_of;
 use crate::{Distribution, ImageConfig, ImageError, Images, RegistryAuth};
 
@@ -37,22 +37,14 @@ impl Images {
     ) -> Result<Distribution, ImageError> {
         let pinned = name.with_digest(digest)?;
         let source = Source::new(self, &pinned, auth).await;
-        let top = match self.served_manifest(&pinned, true).await {
-            Ok(here) => here.into(),
-            Err(_) => source.top(Some(digest)).await?,
-        };
+        let top = self.top_document(&source, &pinned).await?;
         let platforms = match parse(&top)? {
             ParsedManifest::Index(index) => platforms_of(&index)
                 .filter(|it| it.1 != "unknown")
                 .collect(),
             ParsedManifest::Manifest(manifest) => {
                 let digest = manifest.config().digest().to_string();
-                source.know(&top.content);
-                let config = match self.0.blobs.document(&digest) {
-                    Ok(here) => here,
-                    Err(_) => source.config(&digest).await?,
-                };
-                let config = ImageConfig::decode(&config)?;
+                let config = self.config_of_manifest(&source, &top, &digest).await?;
                 vec![(config.architecture, config.os, config.variant)]
             }
         };
@@ -62,5 +54,58 @@ impl Images {
             media_type: top.media_type,
             platforms,
         })
+    }
+
+    /// The configuration of a service's image, without a pull. An index gives that for this host's platform, or else its first.
+    ///
+    /// # Errors
+    /// This node lacks the image, and the name has no digest, or neither another node nor the registry gives it.
+    pub async fn service_config(
+        &self,
+        image: &str,
+        auth: &RegistryAuth,
+    ) -> Result<ImageConfig, ImageError> {
+        let local = self.resolve(image).map(|it| it.config);
+        let Some((name, digest)) = image.split_once('@').filter(|_| local.is_err()) else {
+            return local;
+        };
+        let pinned = Reference::parse(name)?.with_digest(digest)?;
+        let source = Source::new(self, &pinned, auth).await;
+        let mut document = self.top_document(&source, &pinned).await?;
+        if let ParsedManifest::Index(index) = parse(&document)? {
+            let first = index.manifests().first().map(|it| it.digest().to_string());
+            let chosen = choose(&index, None).or_else(|error| first.ok_or(error))?;
+            document = source.manifest(&chosen).await?;
+        }
+        let ParsedManifest::Manifest(manifest) = parse(&document)? else {
+            return Err(ImageError::invalid("manifest", "nested image index"));
+        };
+        let digest = manifest.config().digest().to_string();
+        self.config_of_manifest(&source, &document, &digest).await
+    }
+
+    async fn top_document(
+        &self,
+        source: &Source,
+        pinned: &Reference,
+    ) -> Result<FetchedManifest, ImageError> {
+        match self.served_manifest(pinned, true).await {
+            Ok(here) => Ok(here.into()),
+            Err(_) => source.top(pinned.digest()).await,
+        }
+    }
+
+    async fn config_of_manifest(
+        &self,
+        source: &Source,
+        manifest: &FetchedManifest,
+        digest: &str,
+    ) -> Result<ImageConfig, ImageError> {
+        source.know(&manifest.content);
+        let config = match self.0.blobs.document(digest) {
+            Ok(here) => here,
+            Err(_) => source.config(digest).await?,
+        };
+        ImageConfig::decode(&config)
     }
 }

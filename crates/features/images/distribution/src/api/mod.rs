@@ -1,6 +1,7 @@
 //! Registers the feature, with its routes and the resolution of a service's image.
 
 mod image_check;
+mod image_volumes;
 mod implicit;
 mod last_lookup;
 mod pin;
@@ -66,6 +67,7 @@ impl Feature for ImagesFeature {
                 if let Some(current) = current {
                     warnings.extend(unresolved::keep_current_image(call, spec, current).await);
                 }
+                warnings.extend(image_volumes::add(call, spec, current_spec).await);
                 warnings.extend(digest_change(current_spec, Some(&*spec)));
                 change.warnings.splice(..0, warnings);
             }

@@ -216,7 +216,7 @@ fn has_digest_for(container: &ContainerSpec, name: &Reference) -> bool {
     written.is_some_and(|it| it.is_ok_and(|it| it.or_latest() == *name))
 }
 
-fn credentials(call: &Call, container: &ContainerSpec) -> RegistryAuth {
+pub fn credentials(call: &Call, container: &ContainerSpec) -> RegistryAuth {
     let stored = container.pull_options.as_ref();
     let stored = stored.and_then(|it| RegistryAuth::decode(&it.registry_auth).ok());
     stored

@@ -4,11 +4,13 @@
 
 mod project_files;
 
+use std::path::Path;
+
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use skep_objects::api::node::Node;
 use skep_objects::capabilities::Capability;
-use skep_objects::{COMPOSE_LABEL, HTTP_LABEL, go_bool};
+use skep_objects::{COMPOSE_LABEL, HTTP_LABEL, IMAGE_VOLUME_LABEL, go_bool};
 
 use super::data_labels::mounts;
 use crate::cmd::objects::text;
@@ -49,6 +51,7 @@ fn apply(
         let is_job = spec["Mode"]["Replicated"].is_null() && spec["Mode"]["Global"].is_null();
         if is_enabled(spec) && !is_job {
             name_anonymous_volumes(name, spec);
+            keep_image_volumes(spec, running);
             if may_be_one_shot(spec) {
                 spec["TaskTemplate"]["RestartPolicy"] =
                     json!({"Condition": "on-failure", "MaxAttempts": 0});
@@ -109,6 +112,19 @@ fn name_anonymous_volumes(stack: &str, spec: &mut Value) {
         let hash = short_hash(text(mount, "/Target").trim_end_matches('/'));
         mount["Source"] = format!("{service}_{hash}-{{{{.Task.Slot}}}}").into();
         mount["VolumeOptions"]["Labels"][NAMESPACE_LABEL] = stack.into();
+    }
+}
+
+/// The manager adds these mounts. The dry run and the labels for local data have to count them.
+fn keep_image_volumes(spec: &mut Value, running: &[Value]) {
+    for old in current(spec, running).into_iter().flat_map(mounts) {
+        let target = Path::new(text(old, "/Target"));
+        if old["VolumeOptions"]["Labels"][IMAGE_VOLUME_LABEL].is_string()
+            && mounts(spec).all(|it| Path::new(text(it, "/Target")) != target)
+        {
+            let all = Vec::from_iter(mounts(spec).chain([old]).cloned());
+            spec["TaskTemplate"]["ContainerSpec"]["Mounts"] = all.into();
+        }
     }
 }
 

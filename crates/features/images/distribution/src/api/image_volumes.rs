@@ -1,0 +1,169 @@
+//! Gives a Compose service a named volume for each `VOLUME` of its image, so that the data survives its tasks.
+//!
+//! The mounts are stored in the spec, which makes them local data. One is removed only if the image is known to lack it.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use skep_api::Call;
+use skep_objects::labels::STACK;
+use skep_objects::local_data::NEVER;
+use skep_objects::swarmkit::mount::{Type, VolumeOptions};
+use skep_objects::swarmkit::update_config::UpdateOrder;
+use skep_objects::swarmkit::{Annotations, ContainerSpec, Mount, ServiceSpec, service_spec::Mode};
+use skep_objects::{
+    AUTOSCALE_MAX_LABEL, COMPOSE_LABEL, IMAGE_VOLUME_LABEL, LOST_AFTER_LABEL, go_bool,
+};
+
+use super::pin::credentials;
+
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Call it after [`super::pin::pin`]. Returns a warning for the client.
+pub async fn add(
+    call: &Call,
+    spec: &mut ServiceSpec,
+    current: Option<&ServiceSpec>,
+) -> Option<String> {
+    if !is_enabled(spec) {
+        return None;
+    }
+    let old = current
+        .filter(|it| is_enabled(it))
+        .and_then(ServiceSpec::container_spec);
+    let service = spec.annotations.as_mut()?;
+    let new = spec.task.as_mut()?.container_spec_mut()?;
+    if let Some(old) = old {
+        let known = old.mounts.iter().filter(|it| is_from_image(it));
+        add_missing(&mut new.mounts, known.cloned());
+        // A new mount would replace tasks that the update leaves running.
+        if old.image == new.image && old.mounts == new.mounts {
+            return None;
+        }
+    }
+    if new
+        .image_resolution
+        .as_ref()
+        .is_some_and(|it| it.has_failed)
+    {
+        return None;
+    }
+    let paths = match declared_paths(call, new).await {
+        Ok(paths) => paths,
+        Err(why) => {
+            return Some(format!(
+                "the image of {} cannot be read, so a new VOLUME in it does not survive updates unless `volumes` lists it: {why}",
+                service.name
+            ));
+        }
+    };
+    set_mounts(&mut new.mounts, service, &paths);
+    let first = new.mounts.iter().find(|it| is_from_image(it))?;
+    // The default for local data in Compose files. With other volumes, the client has decided on it.
+    let is_other_volume =
+        |it: &Mount| matches!(it.r#type(), Type::Volume | Type::Cluster) && !is_from_image(it);
+    let is_single = matches!(&spec.mode, Some(Mode::Replicated(it)) if it.replicas <= 1)
+        && !service.labels.contains_key(AUTOSCALE_MAX_LABEL);
+    if current.is_none() && is_single && !new.mounts.iter().any(is_other_volume) {
+        let wait = service.labels.entry(LOST_AFTER_LABEL.to_owned());
+        wait.or_insert_with(|| NEVER.to_owned());
+    }
+    // Later specs have the mount when local data is checked.
+    let starts_first = spec
+        .update
+        .iter()
+        .any(|it| it.order() == UpdateOrder::StartFirst);
+    (starts_first && old.is_none()).then(|| {
+        format!("with start-first, two tasks of {} write to {} during an update. For a database, use stop-first", service.name, first.target)
+    })
+}
+
+fn is_enabled(spec: &ServiceSpec) -> bool {
+    let label = spec
+        .annotations
+        .as_ref()
+        .and_then(|it| it.labels.get(COMPOSE_LABEL));
+    label.is_some_and(|it| go_bool::parse(it) == Some(true))
+        && !matches!(spec.mode, Some(Mode::ReplicatedJob(_) | Mode::GlobalJob(_)))
+}
+
+fn is_from_image(mount: &Mount) -> bool {
+    let options = mount.volume_options.as_ref();
+    options.is_some_and(|it| it.labels.contains_key(IMAGE_VOLUME_LABEL))
+}
+
+async fn declared_paths(
+    call: &Call,
+    container: &ContainerSpec,
+) -> Result<BTreeSet<PathBuf>, String> {
+    let (images, auth) = (call.api.images(), credentials(call, container));
+    let lookup = images.service_config(&container.image, &auth);
+    let image = tokio::time::timeout(LOOKUP_TIMEOUT, lookup)
+        .await
+        .map_err(|_| format!("it takes more than {} s", LOOKUP_TIMEOUT.as_secs()))?
+        .map_err(|error| error.to_string())?;
+    let config = image.config.unwrap_or_default();
+    let volumes = config.get("Volumes").and_then(|it| it.as_object());
+    let paths = volumes.into_iter().flat_map(|it| it.keys());
+    Ok(paths
+        .map(|it| PathBuf::from_iter(Path::new("/").join(it).components()))
+        .collect())
+}
+
+fn set_mounts(mounts: &mut Vec<Mount>, service: &Annotations, paths: &BTreeSet<PathBuf>) {
+    mounts.retain(|it| !is_from_image(it) || paths.contains(Path::new(&it.target)));
+    add_missing(
+        mounts,
+        paths
+            .iter()
+            .map(|it| volume(service, &it.to_string_lossy())),
+    );
+}
+
+/// As in the engine, only a mount at the same path replaces a `VOLUME`. One at a parent does not.
+fn add_missing(mounts: &mut Vec<Mount>, volumes: impl Iterator<Item = Mount>) {
+    for volume in volumes {
+        let target = Path::new(&volume.target);
+        if mounts.iter().all(|it| Path::new(&it.target) != target) {
+            mounts.push(volume);
+        }
+    }
+}
+
+/// The client gives an anonymous volume the same name, so the data stays if the file lists the path later.
+fn volume(service: &Annotations, target: &str) -> Mount {
+    let digest = skep_image::digest_of(target.as_bytes());
+    let hash = digest.trim_start_matches("sha256:");
+    let mut labels = service.labels.clone();
+    labels.retain(|name, _| name == STACK);
+    labels.insert(IMAGE_VOLUME_LABEL.to_owned(), "true".to_owned());
+    Mount {
+        r#type: Type::Volume.into(),
+        source: format!("{}_{hash:.12}-{{{{.Task.Slot}}}}", service.name),
+        target: target.to_owned(),
+        volume_options: Some(VolumeOptions {
+            labels,
+            ..VolumeOptions::default()
+        }),
+        ..Mount::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_mount_at_the_same_path_replaces_a_volume_of_the_image() {
+        let service = Annotations::default();
+        let listed = Mount {
+            target: "/a/".to_owned(),
+            ..Mount::default()
+        };
+        let mut mounts = vec![listed.clone(), volume(&service, "/former")];
+        let paths = BTreeSet::from(["/a", "/a/b"].map(PathBuf::from));
+        set_mounts(&mut mounts, &service, &paths);
+        assert_eq!(mounts, [listed, volume(&service, "/a/b")]);
+    }
+}
