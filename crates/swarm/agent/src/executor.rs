@@ -57,6 +57,8 @@ pub struct RuntimeStatus {
     pub container: Option<ContainerStatus>,
     /// Ports published on this host.
     pub ports: Option<PortStatus>,
+    /// Shown as the error of the task while it runs.
+    pub warning: Option<String>,
 }
 
 /// The resources that a running task uses.

@@ -279,6 +279,9 @@ impl TaskActor {
                 }
                 status.runtime_status = Some(WireRuntimeStatus::Container(container));
             }
+            if let Some(warning) = seen.warning.filter(|_| state == TaskState::Running) {
+                status.err = warning.into();
+            }
             if let Some(ports) = seen.ports {
                 status.port_status = Some(Box::new(ports));
             }

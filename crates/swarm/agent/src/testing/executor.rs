@@ -239,6 +239,7 @@ impl Controller for FakeController {
         RuntimeStatus {
             container: Some(container),
             ports: None,
+            warning: None,
         }
     }
 

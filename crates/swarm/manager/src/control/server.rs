@@ -102,14 +102,18 @@ impl ControlServer {
         let causes = self.object_causes();
         for task in tasks {
             let status = task.status.as_ref();
-            if status.is_some_and(|it| it.state() == TaskState::Running && it.err.is_empty())
+            if status.is_some_and(|it| it.state() == TaskState::Running)
                 && let Some(warning) = self
                     .services
                     .iter()
                     .find_map(|it| it.task_warning(task))
                     .or_else(|| causes.of_task(task).cloned())
             {
-                task.status.get_or_insert_default().err = warning.as_str().into();
+                let err = &mut task.status.get_or_insert_default().err;
+                *err = match err.as_str() {
+                    "" => warning.as_str().into(),
+                    own => format!("{warning}; {own}").into(),
+                };
             }
         }
     }

@@ -2,6 +2,7 @@
 //! crash each phase finds the results of the ones before.
 
 mod logs;
+mod outcome;
 mod ports;
 mod traffic;
 
@@ -24,6 +25,7 @@ use skep_supervisor::Degradation;
 use tokio::sync::watch;
 use tracing::{Instrument, debug, warn};
 
+use self::outcome::{exit, has_ended};
 use self::ports::published;
 use super::Host;
 use super::container::{container, container_spec, is_started_by_client};
@@ -53,6 +55,7 @@ pub(super) struct EngineController {
     is_inherited: bool,
     /// The last reported reason for waiting for a replicated volume.
     waits_for: Mutex<String>,
+    warning: Mutex<Option<String>>,
 }
 
 impl EngineController {
@@ -68,6 +71,7 @@ impl EngineController {
             is_created: watch::Sender::new(is_created),
             is_inherited: is_created,
             waits_for: Mutex::default(),
+            warning: Mutex::default(),
         }
     }
 
@@ -162,33 +166,6 @@ async fn run_to_end<T: Send + 'static>(
     }
 }
 
-/// Whether the container has ended for good, and is not being restarted by a user.
-fn has_ended(status: &EngineStatus) -> bool {
-    if status.comes_back {
-        return false;
-    }
-    match status.phase {
-        Phase::Exited | Phase::Dead | Phase::Removing | Phase::Removed => true,
-        Phase::Created => !status.error.is_empty(),
-        Phase::Running | Phase::Paused | Phase::Restarting => false,
-    }
-}
-
-fn exit(status: &EngineStatus) -> Result<(), TaskError> {
-    if matches!(status.phase, Phase::Removing | Phase::Removed) && status.starts == 0 {
-        return Err(TaskError::Fatal("container was removed".to_owned()));
-    }
-    if status.exit_code == 0 && status.error.is_empty() {
-        return Ok(());
-    }
-    let cause = (!status.error.is_empty()).then(|| status.error.clone());
-    Err(TaskError::Exit {
-        code: status.exit_code,
-        cause,
-        out_of_memory: status.oom_killed,
-    })
-}
-
 #[async_trait]
 impl Controller for EngineController {
     async fn update(&self, task: &Task) {
@@ -238,7 +215,9 @@ impl Controller for EngineController {
             // After a boot the container is there, and its volumes are not yet.
             let task = self.task();
             self.host.mounted_volumes(&task).await?;
-            project_files::copy(&self.host, &task, &self.dependencies, Scope::All).await?;
+            let warning =
+                project_files::copy(&self.host, &task, &self.dependencies, Scope::All).await?;
+            *self.warning.lock() = warning;
             if let Some(spec) = container_spec(&task).filter(|_| self.is_inherited) {
                 self.host.use_networks(&task).await?;
                 let node = self.host.engine.describe_host();
@@ -371,6 +350,7 @@ impl Controller for EngineController {
         RuntimeStatus {
             container: Some(container),
             ports,
+            warning: self.warning.lock().clone(),
         }
     }
 

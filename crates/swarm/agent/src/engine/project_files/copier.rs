@@ -26,7 +26,7 @@ pub(super) struct Copier<'a> {
 }
 
 impl<'a> Copier<'a> {
-    /// Returns the paths that still differ from the project.
+    /// Returns the paths that did not get the project's version.
     pub(super) fn run(
         markers: &'a Path,
         path: &Path,
@@ -71,13 +71,14 @@ impl<'a> Copier<'a> {
         let is_own = found.as_ref().is_none_or(|it| self.is_own(path, it));
         match (&found, wanted) {
             (Some(old), Some(new)) if old.is_dir() && new.is_dir() => {
+                self.note_version(path, new)?;
                 return self.update_dir(at, path, new);
             }
             (Some(old), Some(new))
                 if content(old) == content(new)
                     && (old.mode == new.mode || !is_own || old.is_symlink()) =>
             {
-                return Ok(());
+                return self.note_version(path, new);
             }
             _ => {}
         }
@@ -86,7 +87,11 @@ impl<'a> Copier<'a> {
             .and_then(content)
             .is_some_and(|it| !it.is_empty() && !it.contains(&0));
         if !is_own || is_beside_data && !is_text {
-            self.kept.extend(wanted.map(|_| path.to_owned()));
+            // An empty file is a placeholder for data.
+            let missed = wanted.filter(|it| {
+                content(it).is_none_or(|it| !it.is_empty()) && !self.had_version(path, it)
+            });
+            self.kept.extend(missed.map(|_| path.to_owned()));
             return Ok(());
         }
         if found.as_ref().is_some_and(Entry::is_dir) {
@@ -107,6 +112,7 @@ impl<'a> Copier<'a> {
                 found.as_ref().unwrap_or(new),
                 self.is_writable_file,
             )?;
+            self.note_version(path, new)?;
             if new.is_dir() {
                 self.update_dir(at, path, new)?;
             }
@@ -141,6 +147,24 @@ impl<'a> Copier<'a> {
             self.update(&at.join(name), &path.join(name), Some(child), has_data)?;
         }
         Ok(())
+    }
+
+    /// Whether this is the last version of the project that the path had. Then only the node has changed it since.
+    fn had_version(&self, path: &Path, entry: &Entry) -> bool {
+        let last = fs::read_link(self.version_link(path));
+        last.is_ok_and(|it| it == self.marker(path, content(entry)))
+    }
+
+    fn note_version(&self, path: &Path, entry: &Entry) -> io::Result<()> {
+        if self.had_version(path, entry) {
+            return Ok(());
+        }
+        let _ = fs::remove_file(self.version_link(path));
+        symlink(self.marker(path, content(entry)), self.version_link(path))
+    }
+
+    fn version_link(&self, path: &Path) -> PathBuf {
+        self.marker(path, None).with_extension("version")
     }
 
     fn is_own(&self, path: &Path, entry: &Entry) -> bool {

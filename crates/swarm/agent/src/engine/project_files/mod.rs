@@ -5,6 +5,7 @@ mod copier;
 use std::path::Path;
 
 use parking_lot::Mutex;
+use skep_objects::problems::list;
 use skep_objects::project_files::{Entry, mount_target};
 use skep_objects::swarmkit::{Task, mount};
 use tracing::warn;
@@ -26,15 +27,17 @@ pub(super) enum Scope {
     All,
 }
 
+/// Returns the warning for the task, if the node has kept other files.
 pub(super) async fn copy(
     host: &Host,
     task: &Task,
     dependencies: &Dependencies,
     scope: Scope,
-) -> Result<(), TaskError> {
+) -> Result<Option<String>, TaskError> {
     let Some(spec) = container_spec(task) else {
-        return Ok(());
+        return Ok(None);
     };
+    let mut missed = Vec::new();
     for mount in &spec.mounts {
         let target = Some(mount.target.as_str());
         let reference = spec.secrets.iter().find(|it| mount_target(it) == target);
@@ -64,9 +67,16 @@ pub(super) async fn copy(
         };
         for path in kept.map_err(failed)? {
             warn!(path = %path.display(), "a project file was not copied, because this node has its own data there");
+            missed.push(path.display().to_string());
         }
     }
-    Ok(())
+    Ok((!missed.is_empty()).then(|| {
+        format!(
+            "project files were not copied, because {} has its own data there: {}",
+            host.engine.describe_host().hostname,
+            list(missed.iter().map(String::as_str))
+        )
+    }))
 }
 
 #[cfg(test)]

@@ -73,3 +73,12 @@ fn links_of_the_node_are_not_followed() {
     assert_eq!(copy(root, &[("a", "1")]), 1);
     assert_eq!(listing(root), "");
 }
+
+#[test]
+fn a_written_file_is_reported_only_if_the_project_has_changed_it() {
+    let dir = tempfile::tempdir().unwrap();
+    copy(dir.path(), &[("a", "1")]);
+    fs::write(dir.path().join("project/conf/a"), "own").unwrap();
+    let reported = ["1", "2", "2", "1", ""].map(|it| copy(dir.path(), &[("a", it)]));
+    assert_eq!(reported, [0, 1, 1, 0, 0]);
+}
