@@ -3,6 +3,7 @@
 //! They are only in a label, never in the service's endpoint: a node that does not know the label publishes nothing.
 //! They do not use the routing mesh, because every task on the ingress network could reach them there.
 
+use std::fmt;
 use std::net::SocketAddr;
 
 use crate::PORTS_LABEL;
@@ -48,6 +49,13 @@ impl BoundPort {
             published_port: self.host.port().into(),
             publish_mode: PublishMode::Host.into(),
         }
+    }
+}
+
+/// As in `docker ps`.
+impl fmt::Display for BoundPort {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}->{}/{}", self.host, self.target, self.protocol_name())
     }
 }
 

@@ -1,9 +1,11 @@
-//! Assigns tasks to the nodes that have their local data, or lets them wait for these.
+//! Assigns tasks to the nodes that have their local data or bound ports, or lets them wait for these.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use skep_lease::replica_set::mounts;
+use skep_objects::bound_ports;
 use skep_objects::problems::VOLUME_IN_USE;
 use skep_objects::swarmkit::node_spec::Availability;
 use skep_objects::swarmkit::{Node, Task, TaskState};
@@ -50,7 +52,10 @@ impl Scheduler {
                 continue;
             };
             let Some(slot) = DataSlot::of_task(pass.tx, &task) else {
-                free.push(id);
+                match self.place_at_ports(&task, pass)? {
+                    true => self.forget(key, &task),
+                    false => free.push(id),
+                }
                 continue;
             };
             let is_handled = match self.place_at_data(&slot, &task, pass) {
@@ -80,10 +85,7 @@ impl Scheduler {
         task: &Task,
         pass: &mut Pass<'_>,
     ) -> Result<bool, TxError> {
-        if mounts(task.spec.as_deref())
-            .iter()
-            .any(|it| named(pass.tx, &it.source).is_some())
-        {
+        if has_replicated_volume(pass.tx, task) {
             return slot.claims(pass.tx).map(|_| false).map_err(Into::into);
         }
         let needs = Requirements {
@@ -92,16 +94,39 @@ impl Scheduler {
         };
         let is_allowed = |node: &Node| needs.kind.meets_constraints(node);
         match decide(pass.tx, slot, task, &is_allowed, pass.now)? {
-            Decision::Anywhere => Ok(false),
+            Decision::Anywhere => self.place_at_ports(task, pass),
             Decision::Wait(why, time) => {
                 let due = (time != Duration::MAX).then(|| pass.now.monotonic + time);
                 self.data_waiters.deadline =
                     due.into_iter().chain(self.data_waiters.deadline).min();
                 self.wait(task, "", &why, pass)
             }
-            Decision::Prefer(node) => self.prefer(slot, task, &node, needs, pass),
+            Decision::Prefer(node) => match was_rejected(slot.tasks(pass.tx), &node) {
+                true => Ok(false),
+                false => self.prefer(task, &node, needs, pass),
+            },
             Decision::Require(required) => self.require(slot, task, &required, needs, pass),
         }
+    }
+
+    /// A program on the host may use a port that is bound to an address, so the slot prefers the node on which it last ran.
+    fn place_at_ports(&mut self, task: &Task, pass: &mut Pass<'_>) -> Result<bool, TxError> {
+        if bound_ports::of(task.spec.as_deref()).is_empty() || has_replicated_volume(pass.tx, task)
+        {
+            return Ok(false);
+        }
+        let earlier = Vec::from_iter(pass.tx.tasks_by_slot(&task.service_id, task.slot).cloned());
+        let last = last_placed(earlier.iter().filter(|it| !has_never_run(it)));
+        // A rollback returns to the node that has rejected the update.
+        let alike = earlier.iter().filter(|it| it.spec == task.spec);
+        let Some(last) = last.filter(|it| !was_rejected(alike, &it.node_id)) else {
+            return Ok(false);
+        };
+        let needs = Requirements {
+            volumes: self.preassigned_choices(task, pass.tx),
+            ..requirements(task)
+        };
+        self.prefer(task, &last.node_id, needs, pass)
     }
 
     /// Also returns how many tasks of the service the node has.
@@ -119,20 +144,13 @@ impl Scheduler {
 
     fn prefer(
         &mut self,
-        slot: &DataSlot,
         task: &Task,
         node: &str,
         needs: Requirements,
         pass: &mut Pass<'_>,
     ) -> Result<bool, TxError> {
-        let placed = slot.tasks(pass.tx).filter(|it| !it.node_id.is_empty());
-        let last = placed.max_by_key(|it| it.meta.as_ref()?.created_at.as_ref().map(unix_nanos));
-        let was_rejected =
-            last.is_some_and(|it| it.node_id == node && it.has_stopped() && has_never_run(it));
         let found = self.state_of(node, task);
-        let Some((at, state, here)) =
-            found.filter(|it| !was_rejected && needs.kind.accepts(&it.1.node))
-        else {
+        let Some((at, state, here)) = found.filter(|it| needs.kind.accepts(&it.1.node)) else {
             return Ok(false);
         };
         match needs.refusal_by_others(state, here) {
@@ -259,6 +277,22 @@ impl Scheduler {
             None => {}
         }
     }
+}
+
+fn has_replicated_volume(view: &View, task: &Task) -> bool {
+    mounts(task.spec.as_deref())
+        .iter()
+        .any(|it| named(view, &it.source).is_some())
+}
+
+fn last_placed<'a>(tasks: impl Iterator<Item = &'a Arc<Task>>) -> Option<&'a Arc<Task>> {
+    let placed = tasks.filter(|it| !it.node_id.is_empty());
+    placed.max_by_key(|it| it.meta.as_ref()?.created_at.as_ref().map(unix_nanos))
+}
+
+/// Whether the last of these tasks could not start on the node.
+fn was_rejected<'a>(tasks: impl Iterator<Item = &'a Arc<Task>>, node: &str) -> bool {
+    last_placed(tasks).is_some_and(|it| it.node_id == node && it.has_stopped() && has_never_run(it))
 }
 
 /// Whether an earlier task of the slot is still stopping on the node. Its service may have been removed.

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use skep_objects::Text;
 use skep_objects::swarmkit::update_status::UpdateState;
 use skep_objects::swarmkit::{Node, Service, Task, TaskState, UpdateStatus};
+use skep_objects::{Text, bound_ports};
 use skep_store::View;
 
 use super::plan::NodeShare;
@@ -100,13 +100,14 @@ pub(super) fn calm_tasks(service: &Service, mode: Mode, pass: &Pass<'_>) -> Opti
     calm.then_some(live)
 }
 
-/// The node that one task should leave. Tasks with cluster volumes or local data stay: the second task of a move could
-/// not have these.
+/// The node that one task should leave. Tasks with cluster volumes, local data or bound ports stay: the second task of a
+/// move could not have these.
 pub(super) fn plan_move(service: &Service, tasks: &Tasks, view: &View) -> Option<String> {
-    if tasks
-        .iter()
-        .any(|task| !task.volumes.is_empty() || DataSlot::of_task(view, task).is_some())
-    {
+    if tasks.iter().any(|task| {
+        !task.volumes.is_empty()
+            || DataSlot::of_task(view, task).is_some()
+            || !bound_ports::of(task.spec.as_deref()).is_empty()
+    }) {
         return None;
     }
     let like = tasks.first()?;

@@ -4,6 +4,7 @@ mod name_cache;
 
 use serde_json::{Value, json};
 use skep_client::{escape, url};
+use skep_objects::{PORTS_LABEL, bound_ports};
 
 pub(super) use self::name_cache::NameCache;
 use super::list::image;
@@ -191,13 +192,17 @@ fn row(task: &Value, name: String, node: String, full: bool) -> Row {
             ),
         ),
         ("Error", error),
-        ("Ports", ports(&task["Status"]["PortStatus"]["Ports"])),
+        ("Ports", ports(task)),
     ])
 }
 
 /// Host ports of a task.
-fn ports(ports: &Value) -> String {
-    ports
+fn ports(task: &Value) -> String {
+    let bound = task["Spec"]["ContainerSpec"]["Labels"][PORTS_LABEL]
+        .as_str()
+        .filter(|_| task["Status"]["State"] == "running")
+        .and_then(|it| bound_ports::parse(it).ok());
+    task["Status"]["PortStatus"]["Ports"]
         .as_array()
         .into_iter()
         .flatten()
@@ -209,6 +214,7 @@ fn ports(ports: &Value) -> String {
                 text(port, "/Protocol")
             )
         })
+        .chain(bound.iter().flatten().map(ToString::to_string))
         .collect::<Vec<_>>()
         .join(",")
 }

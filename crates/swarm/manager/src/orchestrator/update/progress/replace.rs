@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use skep_objects::bound_ports;
 use skep_objects::swarmkit::update_config::UpdateOrder;
 use skep_objects::swarmkit::{Service, Task, TaskState};
 use skep_store::{TxError, View};
@@ -119,10 +120,11 @@ impl UpdateProgress {
     }
 }
 
-/// Whether the new task needs the old one's node for its data, and has no room beside it, as with a host port.
+/// Whether the new task needs the old one's node for its data or bound ports, and has no room beside it, as with a host port.
 fn is_in_the_way(old: &Task, new: &Task, view: &View) -> bool {
     let data = DataSlot::of_task(view, new);
-    let needs_node = data.is_some_and(|it| it.uses.iter().any(|it| it.is_created));
+    let needs_node = data.is_some_and(|it| it.uses.iter().any(|it| it.is_created))
+        || !bound_ports::of(new.spec.as_deref()).is_empty();
     let Some(node) = view.node(&old.node_id).filter(|_| needs_node) else {
         return false;
     };
