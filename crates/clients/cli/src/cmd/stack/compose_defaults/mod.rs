@@ -2,8 +2,10 @@
 //!
 //! Only new services get the label. The changes would replace the tasks of a running one, and lose its anonymous volumes.
 
+mod local_services;
 mod project_files;
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use serde_json::{Value, json};
@@ -27,7 +29,8 @@ pub(super) async fn add(
     running: &[Value],
 ) -> Result<Vec<String>, CliError> {
     let nodes: Vec<Node> = get(&context.client, "/nodes").await?;
-    apply(name, stack, running, &nodes)
+    let local = local_services::find(context, name, stack, running, nodes.len()).await?;
+    apply(name, stack, running, &nodes, &local)
 }
 
 fn apply(
@@ -35,6 +38,7 @@ fn apply(
     stack: &mut Stack,
     running: &[Value],
     nodes: &[Node],
+    local: &BTreeSet<String>,
 ) -> Result<Vec<String>, CliError> {
     let older = nodes.iter().find(|it| it.lacks(Capability::Compose));
     let mut left_out = Vec::new();
@@ -58,7 +62,7 @@ fn apply(
             }
         }
     }
-    let mut warnings = project_files::add(name, stack, running, nodes.len())?;
+    let mut warnings = project_files::add(name, stack, running, nodes.len(), local)?;
     if !left_out.is_empty() {
         let upgrade = older.map(|it| format!("upgrade node {} and ", it.description.hostname));
         warnings.push(format!(

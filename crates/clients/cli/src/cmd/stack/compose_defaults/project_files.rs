@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs::{self, Metadata};
-use std::io;
+use std::io::{self, Read as _};
 use std::os::unix::ffi::OsStringExt as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
@@ -73,12 +73,13 @@ impl Reader {
     }
 }
 
-/// Returns warnings.
+/// Returns warnings. `local` has the services that run on this machine.
 pub(super) fn add(
     name: &str,
     stack: &mut Stack,
     running: &[Value],
     nodes: usize,
+    local: &BTreeSet<String>,
 ) -> Result<Vec<String>, CliError> {
     let Some(dir) = &stack.project_dir else {
         return Ok(Vec::new());
@@ -90,8 +91,14 @@ pub(super) fn add(
         .filter_map(|it| stack.project_paths.get(text(it, "/Source")).cloned())
         .collect();
     for source in &stack.project_paths {
-        let is_user = |spec: &Value| is_enabled(spec) && !targets(spec, source).is_empty();
         let path = Path::new(source);
+        let is_written = written.iter().any(|it| path.starts_with(it));
+        let has_data = written.iter().any(|it| Path::new(it).starts_with(path));
+        let may_be_data = (is_written || has_data && nodes == 1) && !is_text_file(path);
+        let is_user = |spec: &Value| {
+            let has_original = may_be_data && local.contains(text(spec, "/Name"));
+            is_enabled(spec) && !has_original && !targets(spec, source).is_empty()
+        };
         if !is_data_path(source) || source.contains("{{") || !stack.services.iter().any(is_user) {
             continue;
         }
@@ -100,8 +107,6 @@ pub(super) fn add(
             "{name:.36}_files-{}",
             short_hash(&format!("{name}/{relative}"))
         );
-        let is_written = written.iter().any(|it| path.starts_with(it));
-        let has_data = written.iter().any(|it| Path::new(it).starts_with(path));
         // A second copy of the data could be mistaken for the real one.
         let packed = match has_data && !is_written && nodes > 1 {
             true => Err(io::Error::other(
@@ -138,6 +143,16 @@ pub(super) fn add(
         }
     }
     Ok(warnings)
+}
+
+/// Configuration files are often mounted without `:ro`.
+fn is_text_file(path: &Path) -> bool {
+    let mut start = Vec::new();
+    path.is_file()
+        && fs::File::open(path)
+            .and_then(|it| it.take(4096).read_to_end(&mut start))
+            .is_ok()
+        && !start.contains(&0)
 }
 
 /// `None` if there is nothing to copy, as for a data directory that the first task creates.

@@ -1,5 +1,4 @@
 use std::fs;
-use std::path::Path;
 
 use super::*;
 use crate::cmd::typed::decode;
@@ -7,6 +6,15 @@ use crate::compose::{LoadOptions, convert, load};
 
 /// A stack with one service that has these keys, for two nodes.
 fn deploy(dir: &Path, keys: &str, running: &[Value]) -> Result<(Stack, String), CliError> {
+    deploy_with(dir, keys, running, &BTreeSet::new())
+}
+
+fn deploy_with(
+    dir: &Path,
+    keys: &str,
+    running: &[Value],
+    local: &BTreeSet<String>,
+) -> Result<(Stack, String), CliError> {
     let file = dir.join("compose.yml");
     fs::write(&file, format!("services: {{a: {{image: x, {keys}}}}}")).unwrap();
     let options = LoadOptions {
@@ -15,7 +23,7 @@ fn deploy(dir: &Path, keys: &str, running: &[Value]) -> Result<(Stack, String), 
     };
     let mut stack = convert(&load(&options)?, "s")?;
     let nodes: Vec<Node> = decode(json!([{}, {}])).unwrap();
-    let warnings = apply("s", &mut stack, running, &nodes)?;
+    let warnings = apply("s", &mut stack, running, &nodes, local)?;
     Ok((stack, warnings.concat()))
 }
 
@@ -71,4 +79,23 @@ fn a_large_path_is_refused_unless_it_may_be_data_of_a_node() {
     let (stack, warning) = deploy(dir.path(), "volumes: ['./large:/a']", &[]).unwrap();
     assert!(warning.contains("exceeds 8 MiB"), "{warning}");
     deploy(dir.path(), read_only, &[json!({"Spec": stack.services[0]})]).unwrap();
+}
+
+#[test]
+fn data_of_a_service_on_this_machine_is_not_copied() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::create_dir(dir.path().join("d")).unwrap();
+    fs::write(dir.path().join("d/text"), "a").unwrap();
+    fs::write(dir.path().join("d/db"), "\0").unwrap();
+    let local = BTreeSet::from(["s_a".to_owned()]);
+    for (mount, secrets) in [
+        ("d:/a", 0),
+        ("d/db:/a", 0),
+        ("d/text:/a", 1),
+        ("d:/a:ro", 1),
+    ] {
+        let keys = format!("volumes: ['./{mount}']");
+        let (stack, _) = deploy_with(dir.path(), &keys, &[], &local).unwrap();
+        assert_eq!(stack.secrets.len(), secrets, "{mount}");
+    }
 }
