@@ -4,6 +4,7 @@
 //! ignored the data would choose another one.
 
 mod compose;
+mod compose_updates;
 mod moves;
 mod placement;
 mod project_files;

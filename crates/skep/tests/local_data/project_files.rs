@@ -59,6 +59,11 @@ fn project_files_roll_out_and_written_data_stays() {
     await_app("1 1 {{ title }}");
     deploy(2, "replaced");
     let (host, id) = await_app("12 12 {{ title }}");
+    let errors = docker(
+        manager,
+        "service ps --no-trunc --format {{.Error}} shop_app",
+    );
+    assert!(errors.contains("project/state"), "{errors}");
     deploy(2, "replaced");
     assert_eq!(await_app("12 12 {{ title }}").1, id);
 
