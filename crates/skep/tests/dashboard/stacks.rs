@@ -33,7 +33,6 @@ fn await_file(browser: &Browser, wanted: &str) {
 }
 
 pub fn stack(browser: &Browser, site: &Site) {
-    let manager = &site.cluster.hosts[0];
     browser.click("Stacks");
     browser.click("New stack");
     browser.fill("stack", "shop.x");
@@ -71,17 +70,12 @@ pub fn stack(browser: &Browser, site: &Site) {
     await_file(browser, &text);
     browser.screenshot("stack");
 
-    // Another service has the port. The network is created, so the stack exists. Without that service, the deployment
-    // succeeds.
-    let taken = ["service", "create", "--quiet", "--name", "taken"];
-    let run = ["--publish", "8765:80", &site.image, "sleep", "1000"];
-    manager.docker(&[&taken[..], &run].concat()).ok();
-    browser.click("Deploy");
-    browser.see("taken publishes port 8765 already.");
-    browser.click("Stacks");
-    browser.see("no services");
-    manager.docker(&["service", "rm", "taken"]).ok();
+    a_taken_port_changes_nothing(browser, site);
     browser.click("New stack");
+    await_file(browser, &text);
+    // An edit has the file checked again.
+    set(browser, FILE, &text);
+    browser.see("The file is valid.");
     browser.click("Deploy");
     browser.see("shop deployed.");
     browser.see("2/2");
@@ -93,6 +87,36 @@ pub fn stack(browser: &Browser, site: &Site) {
     browser.until("the variables are shown", variables, "TAG=1");
     stop_and_start(browser, site);
     an_unresponsive_registry(browser, site);
+}
+
+fn a_taken_port_changes_nothing(browser: &Browser, site: &Site) {
+    const REFUSAL: &str = "taken publishes port 8765 already.";
+    let docker = |line: &str| {
+        site.cluster.hosts[0]
+            .docker(&Vec::from_iter(line.split(' ')))
+            .ok()
+    };
+    docker(&format!(
+        "service create --quiet --name taken --publish 8765:80 {} sleep 1000",
+        site.image
+    ));
+    browser.click("Deploy");
+    for place in [".deploy-bar [role=alert]", "#mistake"] {
+        let shown = format!("return document.querySelector('{place}')?.textContent");
+        browser.until("the refusal is shown", &shown, REFUSAL);
+    }
+    let label = "com.docker.stack.namespace=shop";
+    for kind in ["network", "service"] {
+        assert_eq!(docker(&format!("{kind} ls -q -f label={label}")), "");
+    }
+    docker("service rm taken");
+
+    // A failed deployment by Docker's command line leaves the network, so the stack is listed.
+    docker(&format!(
+        "network create -d overlay --label {label} shop_default"
+    ));
+    browser.click("Stacks");
+    browser.see("no services");
 }
 
 fn stop_and_start(browser: &Browser, site: &Site) {

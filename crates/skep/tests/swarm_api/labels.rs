@@ -61,7 +61,7 @@ pub fn misspelt_labels_are_accepted_with_a_warning(host: &Host) {
         ])
         .refused();
     assert!(
-        refusal.contains("service s_a would be refused") && refusal.contains("without a scheme"),
+        refusal.contains("failed to create service s_a") && refusal.contains("without a scheme"),
         "{refusal}"
     );
 
