@@ -20,4 +20,12 @@ pub enum ChangeKind {
     Rollback,
     /// Viewers may ask for it, so it changes nothing, and contacts neither a registry nor a worker.
     DryRun,
+    /// An operator's dry run, before a release. It may ask the nodes for their volumes.
+    Check,
+}
+
+impl ChangeKind {
+    pub fn is_dry(self) -> bool {
+        matches!(self, Self::DryRun | Self::Check)
+    }
 }

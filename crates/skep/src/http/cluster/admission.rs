@@ -23,7 +23,7 @@ pub async fn admit(
     let mut spec = to_spec(body)?;
     // A deployment may create networks and secrets first. In a dry run, a missing one counts as a change.
     let allow = |missing: StatusCode, result: Result<()>| match result {
-        Err(error) if kind == ChangeKind::DryRun && error.status == missing => Ok(()),
+        Err(error) if kind.is_dry() && error.status == missing => Ok(()),
         result => result,
     };
     if let Some(task) = &mut spec.task {

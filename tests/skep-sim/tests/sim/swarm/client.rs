@@ -65,7 +65,7 @@ impl Swarm<'_> {
             answer = answer.or_else(|_| {
                 let answer = self.complete(async move { client.submit(text).await });
                 answer
-                    .map(|it| it.into_inner())
+                    .map(|it| serde_json::from_slice(it.get_ref()).unwrap())
                     .map_err(|it| it.message().to_owned())
             });
         }

@@ -61,7 +61,7 @@ impl Feature for ImagesFeature {
                     .warnings
                     .extend(digest_change(current_spec, restored));
             }
-            ChangeKind::DryRun => keep_hidden_fields(spec, current_spec),
+            ChangeKind::DryRun | ChangeKind::Check => keep_hidden_fields(spec, current_spec),
             ChangeKind::Apply => {
                 let mut warnings = pin::pin(call, spec, current).await;
                 if let Some(current) = current {

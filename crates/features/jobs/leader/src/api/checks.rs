@@ -36,7 +36,7 @@ pub fn check_service(call: &Call, spec: &ServiceSpec, kind: ChangeKind) -> Resul
         .collect();
     if !used.is_empty() {
         let used = used.join(" and ");
-        if kind != ChangeKind::DryRun {
+        if !kind.is_dry() {
             call.audit(format!(
                 "deployed the service {} with {used}",
                 annotations.name

@@ -90,9 +90,10 @@ async fn admit(
     };
     let current = stored.iter().find(|it| it.name() == name).cloned();
     let change = call.api.program.admit(own, kind, spec, current).await;
-    let change = change.map_err(|it| ApiError {
-        message: format!("service {name}: {it}"),
-        ..it
+    // Clients take 403 and 501 for a manager without releases.
+    let change = change.map_err(|it| match it.status {
+        http::StatusCode::SERVICE_UNAVAILABLE => it,
+        _ => ApiError::invalid(format!("service {name}: {it}")),
     })?;
     if change
         .spec

@@ -89,7 +89,7 @@ async fn check(mut call: Call, stack: &str) -> Result<Response> {
     let mut request: ReleaseRequest = call.json().await?;
     require_support(&call)?;
     let objects = admission::new_objects(&mut request)?;
-    let (deployment, warnings) = admission::services(&call, ChangeKind::DryRun, request).await?;
+    let (deployment, warnings) = admission::services(&call, ChangeKind::Check, request).await?;
     submit(&call, stack, Action::Check(deployment, objects), warnings).await
 }
 
