@@ -128,11 +128,6 @@ fn deploy_bad(site: &mut Site, client: Client, manager: usize) {
             .then_some(())
             .ok_or(status.to_string())
     });
-    // The doctor reports a failed release until the stack is deployed again.
-    if let Client::Skep(_) = client {
-        invariants::await_convergence(site);
-        site.deploy(client, site.stack, "").ok();
-    }
 }
 
 /// As in Docker, an update is refused if the node changes between the client's two requests.

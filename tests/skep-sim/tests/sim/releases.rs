@@ -8,11 +8,13 @@ use skep_release::{Condition, Dependencies, Options, RollbackRequest};
 use skep_releases::messages::{Action, Deployment};
 use skep_store::records::Protobuf;
 
-use crate::swarm::{LAST_LINES, STACK, Swarm, container_of, service, simulate, with_elections};
+use crate::swarm::{
+    LAST_LINES, STACK, Swarm, container_of, job, service, simulate, with_elections,
+};
 
 type Entry = (Protobuf<ServiceSpec>, Option<Dependencies>);
 
-/// Reads `NAME=IMAGE`, with the words `hook`, `bad-hook`, `crashes`, `bad-schedule` and `needs:NAME` after it.
+/// Reads `NAME=IMAGE`, with the words `hook`, `bad-hook`, `crashes`, `job`, `bad-schedule` and `needs:NAME` after it.
 fn entry(text: &str) -> Entry {
     let mut words = text.split(' ');
     let (name, image) = words.next().unwrap().split_once('=').unwrap();
@@ -26,6 +28,7 @@ fn entry(text: &str) -> Entry {
             "hook" => all.push((PRE_DEPLOY_LABEL, "2 0")),
             "bad-hook" => all.push((PRE_DEPLOY_LABEL, "4 1")),
             "bad-schedule" => all.push((SCHEDULE_LABEL, "never")),
+            "job" => args = vec!["1".to_owned(), "0".to_owned()],
             "crashes" => args = vec!["1".to_owned(); 2],
             _ => needs.extend([(word.replace("needs:", ""), Condition::Healthy)]),
         }
@@ -33,6 +36,9 @@ fn entry(text: &str) -> Entry {
     let mut spec = service(image, &all);
     spec.annotations.as_mut().unwrap().name = name.to_owned();
     container_of(&mut spec).args = args;
+    if text.ends_with(" job") {
+        spec.mode = job(1, &[]).mode;
+    }
     (Protobuf(spec), Some(needs))
 }
 
@@ -223,5 +229,29 @@ fn a_rollback_returns_to_what_another_client_has_deployed() {
         deploy(swarm, "app=v3");
         swarm.update(&entry("app=v4").0.0);
         assert_eq!(roll_back(swarm).unwrap(), "v3");
+        let mut changed = entry("app=v3").0.0;
+        container_of(&mut changed).read_only = true;
+        swarm.update(&changed);
+        assert_eq!(roll_back(swarm).unwrap(), "v3");
+    });
+}
+
+#[test]
+fn a_rollback_never_removes_the_whole_stack() {
+    simulate(None, |swarm| {
+        deploy_atomically(swarm, "web=v1 bad-hook");
+        deploy(swarm, "web=v2");
+        assert!(roll_back(swarm).is_err());
+    });
+}
+
+#[test]
+fn a_rollback_gives_a_job_its_old_spec_and_does_not_run_it() {
+    simulate(None, |swarm| {
+        deploy(swarm, "app=v1 job");
+        deploy(swarm, "app=v2 job");
+        roll_back(swarm).unwrap();
+        assert_eq!(started(swarm), "v1 v2");
+        assert_eq!(container_of(&mut swarm.inspect().spec.unwrap()).image, "v1");
     });
 }

@@ -1,7 +1,8 @@
 //! The changes that a release makes to one service. The check and the rollout both use them.
 
 use skep_manager::LeaderServices;
-use skep_manager::support::{ControlError, remove_service, with_features};
+use skep_manager::support::{ControlError, Hold, keep_grown_sizes, remove_service, with_features};
+use skep_objects::AUTOSCALE_MAX_LABEL;
 use skep_objects::swarmkit::update_status::UpdateState;
 use skep_objects::swarmkit::{
     CreateServiceRequest, RemoveServiceRequest, Service, ServiceSpec, UpdateServiceRequest,
@@ -79,12 +80,7 @@ impl Applier<'_> {
         );
         spec.task.get_or_insert_default().force_update =
             old.task.as_ref().map_or(0, |it| it.force_update);
-        let request = UpdateServiceRequest {
-            service_id: stored.id.clone(),
-            service_version: stored.meta.as_ref().and_then(|it| it.version),
-            spec: Some(spec),
-            ..UpdateServiceRequest::default()
-        };
+        let request = update_request(stored, spec);
         // The control API completes a spec, so only its result can be compared.
         let mut trial = self.tx.dry_run();
         with_features::update_now(&mut trial, self.features, request.clone())?;
@@ -125,6 +121,57 @@ impl Applier<'_> {
         }
         Ok(())
     }
+}
+
+/// Adapts an old spec to what a rollback must keep. Returns whether the service needs a step.
+pub fn prepare_rollback(
+    tx: &mut Tx,
+    features: &LeaderServices,
+    spec: &mut ServiceSpec,
+) -> Result<bool> {
+    keep_grown_sizes(tx, spec);
+    let Some(stored) = tx.service_by_name(specs::name(spec)).cloned() else {
+        return Ok(!specs::runs_on_update(spec));
+    };
+    let current = stored.spec.clone().unwrap_or_default();
+    if specs::label(spec, AUTOSCALE_MAX_LABEL)
+        .and(specs::label(&current, AUTOSCALE_MAX_LABEL))
+        .is_some()
+    {
+        spec.mode = current.mode;
+    }
+    let is_same = normalized(spec) == normalized(&current);
+    if !specs::runs_on_update(spec) {
+        // A new service whose hook has failed must not start.
+        return Ok(!(is_same && stored.job_status.is_none() && Hold::is_on(tx, &stored.id)));
+    }
+    // A migration gets its old spec, but does not run again.
+    if !is_same {
+        with_features::update_now(tx, features, update_request(&stored, spec.clone()))?;
+        tx.edit_service(&stored.id, |it| it.job_status = stored.job_status)?;
+    }
+    Ok(false)
+}
+
+fn update_request(stored: &Service, spec: ServiceSpec) -> UpdateServiceRequest {
+    UpdateServiceRequest {
+        service_id: stored.id.clone(),
+        service_version: stored.meta.as_ref().and_then(|it| it.version),
+        spec: Some(spec),
+        ..UpdateServiceRequest::default()
+    }
+}
+
+pub fn is_rolled_back(service: &Service) -> bool {
+    let state = service.update_status.as_ref().map(|it| it.state());
+    matches!(
+        state,
+        Some(
+            UpdateState::RollbackStarted
+                | UpdateState::RollbackPaused
+                | UpdateState::RollbackCompleted
+        )
+    )
 }
 
 pub fn is_paused(service: &Service) -> bool {

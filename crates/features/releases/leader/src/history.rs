@@ -149,11 +149,15 @@ fn is_running(view: &View, spec: &ServiceSpec) -> bool {
         .is_some_and(|it| specs::runs(it, spec))
 }
 
-/// Jobs that run on each update do not count, because a rollback leaves them as they are.
-fn is_deployed(view: &View, stack: &str, all: &Specs) -> bool {
-    all.iter()
-        .all(|it| specs::runs_on_update(it) || is_running(view, it))
-        && services_of(view, stack).all(|it| all.services.contains_key(it.name()))
+/// Whether the services have this release's specs. They may have been scaled or restarted.
+fn is_deployed(view: &View, progress: &Progress, all: &Specs) -> Result<bool> {
+    let unscaled = |spec: &ServiceSpec| ServiceSpec {
+        mode: None,
+        ..normalized(spec)
+    };
+    let current = current_specs(view, &progress.stack)?;
+    Ok(versions(view, &progress.stack) == progress.final_versions
+        || current.iter().map(unscaled).eq(all.iter().map(unscaled)))
 }
 
 pub fn is_same(one: &Specs, other: &Specs) -> bool {
@@ -164,7 +168,8 @@ pub fn is_same(one: &Specs, other: &Specs) -> bool {
 pub fn last_good<'a>(view: &View, releases: &'a [Progress]) -> Result<Option<&'a Progress>> {
     let mut deployed = None;
     if let Some(newest) = releases.first().filter(|it| it.is_good()) {
-        deployed = Some(newest.specs(view)?).filter(|it| is_deployed(view, &newest.stack, it));
+        let all = newest.specs(view)?;
+        deployed = is_deployed(view, newest, &all)?.then_some(all);
     }
     for good in releases.iter().filter(|it| it.is_good()) {
         let all = good.specs(view)?;

@@ -55,7 +55,7 @@ pub struct Step {
     pub precedes_hooks: bool,
     /// The highest number of its new tasks that were up. A higher one counts as progress.
     pub tasks_up: u64,
-    /// The version that its spec got. A lower one means a rollback.
+    /// The version that its spec got.
     pub spec_version: u64,
 }
 
@@ -108,8 +108,11 @@ impl Progress {
         self.release.state == State::Running
     }
 
+    /// The removal of a failed first release is no target for a rollback.
     pub fn is_good(&self) -> bool {
-        self.release.state == State::Succeeded && self.release.rolled_back_by.is_none()
+        self.release.state == State::Succeeded
+            && self.release.rolled_back_by.is_none()
+            && !self.final_versions.is_empty()
     }
 
     pub fn specs_name(&self) -> String {

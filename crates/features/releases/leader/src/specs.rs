@@ -13,7 +13,7 @@ pub fn name(spec: &ServiceSpec) -> &str {
     spec.annotations.as_ref().map_or("", |it| &it.name)
 }
 
-fn label<'a>(spec: &'a ServiceSpec, name: &str) -> Option<&'a str> {
+pub fn label<'a>(spec: &'a ServiceSpec, name: &str) -> Option<&'a str> {
     Some(spec.annotations.as_ref()?.labels.get(name)?)
 }
 

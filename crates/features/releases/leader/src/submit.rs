@@ -2,11 +2,12 @@
 
 use prost::Message as _;
 use skep_manager::LeaderServices;
-use skep_manager::support::{ControlError, hold_back_image, keep_grown_sizes};
+use skep_manager::support::{ControlError, hold_back_image};
 use skep_release::{Options, Release, RollbackRequest, State};
 use skep_store::records::NamedRecord as _;
 use skep_store::{StoreObject as _, Tx};
 
+use crate::apply::{is_rolled_back, prepare_rollback};
 use crate::health::millis;
 use crate::messages::{Action, Deployment, Submission};
 use crate::records::{Entry, Progress, Result, Specs, Stage, Step};
@@ -120,21 +121,16 @@ fn roll_back(
     let target =
         target.ok_or_else(|| ControlError::Precondition(format!("stack {stack} has no {what}")))?;
     let (wanted, mut all) = (target.specs(tx)?, target.specs(tx)?);
-    all.services
-        .values_mut()
-        .for_each(|it| keep_grown_sizes(tx, &mut it.spec.0));
-    for current in history::current_specs(tx, stack)?.iter() {
-        hold_back_image(tx, current)?;
+    let current = history::current_specs(tx, stack)?;
+    history::add_current(tx, stack, &current, false)?;
+    current.iter().try_for_each(|it| hold_back_image(tx, it))?;
+    let mut listed = Vec::new();
+    for (name, entry) in &mut all.services {
+        if prepare_rollback(tx, features, &mut entry.spec.0)? {
+            listed.push((name.clone(), Stage::Waiting));
+        }
     }
-    // An update would run an old migration again.
-    let listed = all.iter().filter(|it| !specs::runs_on_update(it));
-    let steps = plan::steps(
-        tx,
-        &all,
-        listed
-            .map(|it| (specs::name(it).to_owned(), Stage::Waiting))
-            .collect(),
-    )?;
+    let steps = plan::steps(tx, &all, listed)?;
     let options = Options {
         request_id: request.request_id.clone(),
         description: format!("rollback to {}", target.release.number),
@@ -160,6 +156,10 @@ pub fn fail(
     mut progress: Progress,
     error: String,
 ) -> Result<()> {
+    progress
+        .release
+        .changed
+        .retain(|it| !tx.service_by_name(it).is_some_and(|it| is_rolled_back(it)));
     history::end(tx, &mut progress, State::Failed, error)?;
     if !progress.options.atomic {
         return Ok(());
