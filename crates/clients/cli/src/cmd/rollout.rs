@@ -67,7 +67,7 @@ impl Rollout<'_> {
         };
         println!("{name}");
         let users = self.users(&known, &version).await?;
-        match self.switch(&users, &version).await {
+        match self.switch(&users, &known, &version).await {
             Ok(()) if self.detach && !users.is_empty() => Ok(()),
             Ok(()) => versions::remove_superseded(self.context, kind, name)
                 .await
@@ -104,7 +104,12 @@ impl Rollout<'_> {
     }
 
     /// Each stack gets a release. The other services are updated together.
-    async fn switch(&self, users: &[User], version: &Version) -> Result<(), CliError> {
+    async fn switch(
+        &self,
+        users: &[User],
+        known: &[Version],
+        version: &Version,
+    ) -> Result<(), CliError> {
         let (mut stacks, mut others) = (BTreeMap::<&str, Vec<&User>>::new(), Vec::new());
         for user in users {
             match user.spec["Labels"][STACK]
@@ -116,7 +121,10 @@ impl Rollout<'_> {
             }
         }
         for (stack, users) in stacks {
-            match self.release(stack, &users).await {
+            // The stack may have been deployed during the release of another one.
+            let mut current = self.users(known, version).await?;
+            current.retain(|it| it.spec["Labels"][STACK] == stack);
+            match self.release(stack, &current).await {
                 Err(error) if is_unsupported(&error) => others.extend(users),
                 result => result?,
             }
@@ -144,7 +152,7 @@ impl Rollout<'_> {
         Ok(())
     }
 
-    async fn release(&self, stack: &str, users: &[&User]) -> Result<(), CliError> {
+    async fn release(&self, stack: &str, users: &[User]) -> Result<(), CliError> {
         let services = users.iter().map(|it| ServiceRequest {
             spec: it.spec.clone(),
             headers: [(KEEP_IMAGE.0.to_owned(), KEEP_IMAGE.1.to_owned())].into(),

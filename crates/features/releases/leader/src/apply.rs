@@ -24,7 +24,12 @@ impl Applier<'_> {
         let name = specs::name(spec);
         let id = match self.tx.service_by_name(name) {
             Some(stored) => stored.id.clone(),
-            None => self.create(spec)?,
+            None => {
+                // Its predecessor keeps the ports until the hook has succeeded.
+                let mut held = spec.clone();
+                held.endpoint.iter_mut().for_each(|it| it.ports.clear());
+                self.create(&held)?
+            }
         };
         self.progress
             .log(format!("Running the pre-deploy hook of {name}"));
@@ -35,7 +40,10 @@ impl Applier<'_> {
     /// Gives the service its spec, and runs no hook.
     pub fn apply(&mut self, spec: &ServiceSpec) -> Result<()> {
         let name = specs::name(spec);
-        let id = match self.tx.service_by_name(name).cloned() {
+        let stored = self.tx.service_by_name(name).cloned();
+        let running = stored.as_ref().filter(|it| !Hold::is_on(self.tx, &it.id));
+        self.remove_predecessors(running.and_then(|it| it.spec.as_ref()), spec)?;
+        let id = match stored {
             Some(stored) => {
                 self.update(&stored, spec)
                     .map_err(|it| failed("update", name, &it))?;
@@ -57,7 +65,6 @@ impl Applier<'_> {
     }
 
     fn create(&mut self, spec: &ServiceSpec) -> Result<String> {
-        self.remove_predecessors(None, spec)?;
         let (name, request) = (
             specs::name(spec),
             CreateServiceRequest {
@@ -72,7 +79,6 @@ impl Applier<'_> {
     }
 
     fn update(&mut self, stored: &Service, spec: &ServiceSpec) -> Result<()> {
-        self.remove_predecessors(stored.spec.as_ref(), spec)?;
         let (name, old, mut spec) = (
             stored.name(),
             stored.spec.clone().unwrap_or_default(),

@@ -1,8 +1,9 @@
 //! Orders a release: what the hooks depend on, the hooks, and then the other services.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use skep_manager::support::ControlError;
+use skep_objects::swarmkit::{ServiceSpec, port_config::PublishMode};
 use skep_release::Condition;
 use skep_store::View;
 
@@ -29,7 +30,9 @@ pub fn steps(view: &View, all: &Specs, services: Vec<(String, Stage)>) -> Result
             spec_version: 0,
         }
     });
-    let mut steps = sorted(steps.collect())?;
+    let mut steps = Vec::from_iter(steps);
+    follow_moved_ports(view, all, &mut steps)?;
+    let mut steps = sorted(steps)?;
     let implied = implied_dependencies(view, all, &steps)?;
     for step in steps
         .iter_mut()
@@ -46,6 +49,38 @@ pub fn steps(view: &View, all: &Specs, services: Vec<(String, Stage)>) -> Result
         }
     }
     Ok(steps)
+}
+
+/// A service that takes a port of the routing mesh waits for the one that gives it up.
+fn follow_moved_ports(view: &View, all: &Specs, steps: &mut [Step]) -> Result<()> {
+    let ports = |spec: Option<&ServiceSpec>| {
+        let all = spec
+            .iter()
+            .flat_map(|it| &it.endpoint)
+            .flat_map(|it| &it.ports);
+        let published =
+            all.filter(|it| it.publish_mode() == PublishMode::Ingress && it.published_port != 0);
+        BTreeSet::from_iter(published.map(|it| (it.protocol, it.published_port)))
+    };
+    let mut holders = BTreeMap::new();
+    for Step { service, .. } in steps.iter() {
+        let old = view
+            .service_by_name(service)
+            .and_then(|it| it.spec.as_ref());
+        let freed = &ports(old) - &ports(Some(all.of(service)?));
+        holders.extend(freed.into_iter().map(|it| (it, service.clone())));
+    }
+    for step in steps {
+        for holder in ports(Some(all.of(&step.service)?))
+            .iter()
+            .filter_map(|it| holders.get(it))
+        {
+            step.depends_on
+                .entry(holder.clone())
+                .or_insert(Condition::Started);
+        }
+    }
+    Ok(())
 }
 
 /// What a hook without `depends_on` may need, such as a new database: the services that do not run yet. Jobs and
@@ -66,6 +101,7 @@ fn implied_dependencies(view: &View, all: &Specs, steps: &[Step]) -> Result<Vec<
         if images.contains(&specs::image(spec)) || depends_on.keys().any(|it| later.contains(it)) {
             later.insert(service);
         } else if !specs::is_job(spec)
+            && !specs::has_schedule(spec)
             && view
                 .service_by_name(service)
                 .is_none_or(|it| Health::of(view, it).up == 0)

@@ -43,7 +43,11 @@ impl PreDeploy for ReleaseHooks {
     fn status(&self, view: &View, id: &str) -> Result<HookStatus> {
         let state = HookState::load(view, id)?;
         Ok(match (state.pending, state.for_release, state.failure) {
-            (Some(_), ..) => HookStatus::Running,
+            (pending, ..)
+                if pending.is_some() || state.job.as_ref().is_some_and(|it| !it.is_lost) =>
+            {
+                HookStatus::Running
+            }
             (_, Some(ReleaseHook::Succeeded), _) => HookStatus::Succeeded,
             (.., Some(failure)) => HookStatus::Failed(failure),
             _ => HookStatus::Failed("another client has updated it".to_owned()),
