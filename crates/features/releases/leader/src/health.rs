@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use prost_types::Timestamp;
+use prost_types::{Duration, Timestamp};
 use skep_manager::support::{Mode, availability, is_dirty, is_down, is_live, meets_constraints};
 use skep_objects::TaskRow;
 use skep_objects::swarmkit::node_spec::Availability;
@@ -19,6 +19,8 @@ const DEFAULT_MONITOR_MS: i64 = 5000;
 /// A service that exits with 0 and restarts after at least this delay is periodic, and not failing.
 const PERIODIC_DELAY_SECONDS: i64 = 60;
 
+const MAX_CLOCK_SKEW_MS: i64 = 60_000;
+
 /// Times are milliseconds since 1970.
 #[derive(Debug, Default)]
 pub struct Health {
@@ -28,6 +30,8 @@ pub struct Health {
     pub completed: u64,
     /// When those will have lasted for the monitoring period.
     pub stable_at: i64,
+    /// The last change of such a task.
+    changed_at: i64,
     pub is_updating: bool,
     /// A task pulls its image or waits for its data, or a job runs.
     pub is_busy: bool,
@@ -52,16 +56,30 @@ pub fn created_at(task: &Task) -> i64 {
         .map_or(0, millis)
 }
 
-/// The monitoring period, and the delay between two batches of an update.
-pub fn update_periods(spec: &ServiceSpec) -> (i64, i64) {
-    let ms = |prost_types::Duration { seconds, nanos }| millis(Timestamp { seconds, nanos });
-    let update = spec.update.as_ref();
-    (
-        update
-            .and_then(|it| it.monitor)
-            .map_or(DEFAULT_MONITOR_MS, ms),
-        update.and_then(|it| it.delay).map_or(0, ms),
-    )
+fn duration_millis(Duration { seconds, nanos }: Duration) -> i64 {
+    millis(Timestamp { seconds, nanos })
+}
+
+fn monitoring_period(spec: &ServiceSpec) -> i64 {
+    spec.update
+        .as_ref()
+        .and_then(|it| it.monitor)
+        .map_or(DEFAULT_MONITOR_MS, duration_millis)
+}
+
+/// How long the spec's own settings let the replacement of a task take.
+pub fn allowed_pause(spec: &ServiceSpec) -> i64 {
+    let container = spec.container_spec();
+    let periods = [
+        spec.update.as_ref().and_then(|it| it.delay),
+        container.and_then(|it| it.stop_grace_period),
+        container.and_then(|it| it.healthcheck.as_ref()?.start_period),
+    ];
+    periods
+        .into_iter()
+        .flatten()
+        .map(duration_millis)
+        .fold(monitoring_period(spec), i64::saturating_add)
 }
 
 impl Health {
@@ -92,25 +110,27 @@ impl Health {
             Some(UpdateState::Updating | UpdateState::RollbackStarted)
         );
         let iteration = service.job_status.and_then(|it| it.job_iteration);
-        let mut slots = BTreeMap::<_, Vec<_>>::new();
+        let (mut slots, mut replaced_at) = (BTreeMap::<_, Vec<_>>::new(), BTreeMap::new());
         for task in view.tasks_by_service(&service.id) {
             let is_current = match mode.is_job() {
                 true => task.job_iteration == iteration,
                 false => !is_dirty(view, service, task),
             };
             let node = task.node_id.as_str();
-            if is_current
-                && task.wanted_state() != TaskState::Remove
+            let slot = (task.slot, mode.is_global().then_some(node));
+            if !is_current {
+                let newest = replaced_at.entry(slot).or_insert(0);
+                *newest = created_at(task).max(*newest);
+            } else if task.wanted_state() != TaskState::Remove
                 && nodes.as_ref().is_none_or(|it| it.contains(node))
             {
-                slots
-                    .entry((task.slot, mode.is_global().then_some(node)))
-                    .or_default()
-                    .push(task);
+                slots.entry(slot).or_default().push(task);
             }
         }
         health.is_busy = health.is_updating && slots.is_empty();
-        for mut tasks in slots.into_values() {
+        for (slot, mut tasks) in slots {
+            // The service may have had this spec before.
+            tasks.retain(|it| !it.has_stopped() || Some(&created_at(it)) >= replaced_at.get(&slot));
             tasks.sort_by_key(|it| (is_live(it) && !it.has_stopped(), created_at(it)));
             health.add_slot(view, spec, &tasks);
         }
@@ -155,10 +175,11 @@ impl Health {
                 .as_ref()
                 .and_then(|it| it.updated_at)
                 .map_or(0, millis);
+            self.changed_at = self.changed_at.max(since);
             self.stable_at = self.stable_at.max(match (is_job, state) {
                 (true, TaskState::Complete) => 0,
                 (true, _) => i64::MAX,
-                (false, _) => since.saturating_add(update_periods(spec).0),
+                (false, _) => since.saturating_add(monitoring_period(spec)),
             });
             self.is_busy |= is_job && state == TaskState::Running;
         } else if has_exited(newest) {
@@ -180,7 +201,8 @@ impl Health {
     }
 
     pub fn is_ready(&self, now: i64) -> bool {
-        self.up >= self.wanted && !self.is_updating && self.stable_at <= now
+        let was_clock_set_back = self.changed_at > now + MAX_CLOCK_SKEW_MS && !self.is_busy;
+        self.up >= self.wanted && !self.is_updating && (self.stable_at <= now || was_clock_set_back)
     }
 
     /// The task that best explains why the service is not ready.

@@ -11,13 +11,15 @@ use skep_release::{Condition, PROGRESS_TIMEOUT_SECONDS, State};
 use skep_store::records::NamedRecord as _;
 use skep_store::{Tx, View};
 
-use crate::apply::{Applier, is_paused};
-use crate::health::{self, Health, created_at, millis, update_periods};
+use crate::apply::{Applier, is_paused, is_rolled_back};
+use crate::health::{self, Health, allowed_pause, created_at, millis};
 use crate::records::{Progress, Result, Specs, Stage, Step};
 use crate::{history, specs};
 
-/// A service that has failed so often since the release's last progress is not waiting for another one.
+/// A service that has failed so often since the release's last progress is not waiting for another one, if that
+/// was long enough ago for a database to initialise.
 const MAX_FAILURES: u64 = 3;
+const FAILING_TIMEOUT_MS: i64 = 90_000;
 /// For a pull, a copy of a volume, or a job.
 const BUSY_TIMEOUT_MS: i64 = 60 * 60 * 1000;
 /// Keeps a transaction small.
@@ -64,8 +66,8 @@ impl Rollout<'_> {
         let (now, before) = (millis(tx.now()), self.progress.steps.clone());
         let mut steps = before.clone();
         for step in &mut steps {
-            if let Some(failure) = self.observe(tx, step, now)? {
-                return Ok(Next::Fail(failure));
+            if let Some(end) = self.observe(tx, step, now)? {
+                return Ok(end);
             }
         }
         self.progress.steps = steps;
@@ -101,10 +103,15 @@ impl Rollout<'_> {
             .is_some_and(|it| it.is_ready(now))
     }
 
-    /// Updates the step from its hook and its tasks. Returns a failure that waiting cannot end.
-    fn observe(&mut self, view: &View, step: &mut Step, now: i64) -> Result<Option<Failure>> {
-        let name = &step.service;
-        let fail = |why: &str, task| Ok(Some(Failure::of(format!("service {name}: {why}"), task)));
+    /// Updates the step from its hook and its tasks. Returns something if the release ends.
+    fn observe(&mut self, tx: &mut Tx, step: &mut Step, now: i64) -> Result<Option<Next>> {
+        let (name, view) = (&step.service, &View::clone(tx));
+        let fail = |why: &str, task| {
+            Ok(Some(Next::Fail(Failure::of(
+                format!("service {name}: {why}"),
+                task,
+            ))))
+        };
         if matches!(step.stage, Stage::NeedsHook | Stage::Waiting) {
             return Ok(None);
         }
@@ -124,10 +131,11 @@ impl Rollout<'_> {
         }
         let version = service.spec_version.unwrap_or_default().index;
         let status = service.update_status.clone().unwrap_or_default();
-        if version < step.spec_version {
-            let undone = view
-                .tasks_by_service(&service.id)
-                .filter(|it| it.spec_version.is_some_and(|it| it.index > version));
+        if version != step.spec_version && is_rolled_back(service) {
+            let undone = view.tasks_by_service(&service.id).filter(|it| {
+                it.spec_version
+                    .is_some_and(|it| it.index == step.spec_version)
+            });
             let failed =
                 undone.filter(|it| it.status.as_ref().is_some_and(|it| !it.err.is_empty()));
             return fail(
@@ -136,7 +144,9 @@ impl Rollout<'_> {
             );
         }
         if !specs::runs(service, self.specs.of(name)?) {
-            return fail("another client has updated it", None);
+            let why = format!("another client has updated service {name}");
+            history::end(tx, &mut self.progress, State::Superseded, why)?;
+            return Ok(Some(Next::Wait(now)));
         }
         let health = Health::of(view, service);
         if is_paused(service) {
@@ -146,7 +156,10 @@ impl Rollout<'_> {
             let why = culprit.map_or(format!("service update paused: {}", status.message), |_| {
                 "service update paused".to_owned()
             });
-            return Ok(Some(Failure::of(format!("service {name}: {why}"), culprit)));
+            return Ok(Some(Next::Fail(Failure::of(
+                format!("service {name}: {why}"),
+                culprit,
+            ))));
         }
         step.tasks_up = step.tasks_up.max(health.up);
         if step.stage == Stage::Applied && health.is_ready(now) {
@@ -255,6 +268,27 @@ impl Rollout<'_> {
         are_met
     }
 
+    /// The start and the length of the time limit.
+    fn timeout(&self, now: i64, has_hook: bool, is_busy: bool) -> (i64, i64) {
+        let since = self.resumed_at.max(self.progress.progressed_at);
+        match self.progress.options.timeout_seconds {
+            Some(seconds) => (
+                (self.progress.release.created + 1) * 1000,
+                i64::from(seconds) * 1000,
+            ),
+            // Hooks have their own timeouts.
+            None if has_hook || !self.progress.has_begun => (now, BUSY_TIMEOUT_MS),
+            None if is_busy => (since, BUSY_TIMEOUT_MS),
+            None => {
+                let pause = self.specs.iter().map(allowed_pause).max();
+                (
+                    since.saturating_add(pause.unwrap_or(0)),
+                    i64::from(PROGRESS_TIMEOUT_SECONDS) * 1000,
+                )
+            }
+        }
+    }
+
     /// Whether the release keeps waiting, and for how long.
     fn judge(&self, now: i64, has_progressed: bool) -> Next {
         let Progress {
@@ -264,6 +298,8 @@ impl Rollout<'_> {
         } = &self.progress;
         let unready = Vec::from_iter(self.health.iter().filter(|it| !it.1.is_ready(now)));
         let hook = steps.iter().find(|it| it.stage == Stage::HookRuns);
+        let has_waited = self.progress.options.timeout_seconds.is_none()
+            && now - progressed_at >= FAILING_TIMEOUT_MS;
         let is_failing = |it: &Health| {
             let recent = it
                 .failed
@@ -271,7 +307,9 @@ impl Rollout<'_> {
                 .filter(|it| created_at(it) >= *progressed_at)
                 .count();
             it.has_given_up
-                || it.up < it.wanted && recent as u64 >= MAX_FAILURES * (it.wanted - it.up)
+                || has_waited
+                    && it.up < it.wanted
+                    && recent as u64 >= MAX_FAILURES * (it.wanted - it.up)
         };
         if let Some((name, health)) = unready.first()
             && hook.is_none()
@@ -288,28 +326,8 @@ impl Rollout<'_> {
                 health.culprit(),
             ));
         }
-        let since = self.resumed_at.max(*progressed_at);
-        let (start, timeout) = match self.progress.options.timeout_seconds {
-            Some(seconds) => (
-                (self.progress.release.created + 1) * 1000,
-                i64::from(seconds) * 1000,
-            ),
-            // Hooks have their own timeouts.
-            None if hook.is_some() || !self.progress.has_begun => (now, BUSY_TIMEOUT_MS),
-            None if unready.iter().any(|it| it.1.is_busy) => (since, BUSY_TIMEOUT_MS),
-            None => {
-                let pause = self
-                    .specs
-                    .iter()
-                    .map(update_periods)
-                    .map(|it| it.0.saturating_add(it.1))
-                    .max();
-                (
-                    since.saturating_add(pause.unwrap_or(0)),
-                    i64::from(PROGRESS_TIMEOUT_SECONDS) * 1000,
-                )
-            }
-        };
+        let (start, timeout) =
+            self.timeout(now, hook.is_some(), unready.iter().any(|it| it.1.is_busy));
         let deadline = start.saturating_add(timeout);
         if now < deadline {
             let stable = unready
