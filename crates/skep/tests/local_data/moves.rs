@@ -85,15 +85,12 @@ fn volumes_follow_a_request_a_drain_and_a_constraint() {
 fn a_node_can_be_turned_off_when_its_drain_returns() {
     let (mut cluster, writers) = start(Cluster::standard());
     create_on_host4(&cluster, &writers, "db", "");
-    let order = [
-        "service",
-        "update",
-        "-d",
-        "--update-order=start-first",
-        "db",
-    ];
-    let warning = cluster.hosts[0].docker(&order).stderr;
-    assert!(warning.contains("two tasks write to db-data"), "{warning}");
+    writers.await_restart(|| {
+        let update =
+            Vec::from_iter("service update --force --update-order=start-first db".split(' '));
+        let warning = cluster.hosts[0].docker(&update).stderr;
+        assert!(warning.contains("two tasks write to db-data"), "{warning}");
+    });
     let target = writers.await_restart(|| {
         skep(&cluster.hosts[0], "node update --availability drain host4");
         cluster.hosts[HOST4].lose_power();
