@@ -130,10 +130,14 @@ fn an_atomic_release_is_rolled_back_without_a_hook() {
     with_elections(|swarm| {
         deploy(swarm, "web=v1 hook");
         swarm.begin_elections();
-        assert_eq!(
-            deploy_atomically(swarm, "web=v2 hook crashes"),
-            [Succeeded, Failed, Succeeded]
-        );
+        // A new leader may not pause the update. Then the timeout ends the release.
+        let options = Options {
+            atomic: true,
+            timeout_seconds: Some(20),
+            ..Options::default()
+        };
+        submit(swarm, "web=v2 hook crashes", options).unwrap();
+        assert_eq!(states(swarm), [Succeeded, Failed, Succeeded]);
         assert!(swarm.releases()[1].error.ends_with(LAST_LINES));
         assert_eq!(running(swarm), "v1");
         assert_eq!(started(swarm).matches("hook").count(), 2);

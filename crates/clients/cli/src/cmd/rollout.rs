@@ -38,7 +38,7 @@ struct User {
     service: Value,
     /// With the new version.
     spec: Value,
-    /// It had another version.
+    /// False if its spec has the new version already.
     is_switched: bool,
 }
 

@@ -37,7 +37,7 @@ pub struct NewObjects {
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Query {
     pub stack: String,
-    /// All releases by default.
+    /// Selects one release instead of the whole history.
     pub number: Option<u64>,
     /// Waits some seconds for that release to end, or to have more lines in its log.
     pub after_lines: Option<usize>,

@@ -14,7 +14,7 @@ pub enum AllowedImage {
     NewestBuild,
     /// What the name resolves to, unless that is held back.
     Newest,
-    /// What the name resolves to.
+    /// The digest that the name resolves to, even if it is held back.
     Any,
 }
 
