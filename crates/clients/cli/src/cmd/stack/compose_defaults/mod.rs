@@ -4,6 +4,7 @@
 
 mod local_services;
 mod project_files;
+mod project_paths;
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -62,6 +63,8 @@ fn apply(
             }
         }
     }
+    project_paths::refuse_moved(stack, running)?;
+    project_paths::add_absolute(stack);
     let mut warnings = project_files::add(name, stack, running, nodes.len(), local)?;
     if !left_out.is_empty() {
         let upgrade = older.map(|it| format!("upgrade node {} and ", it.description.hostname));

@@ -133,11 +133,11 @@ pub(super) fn add(
                 let needs_it = |spec: &Value| is_user(spec) && needs_copy(spec, source, running);
                 if !is_written && !has_data && nodes > 1 && stack.services.iter().any(needs_it) {
                     return Err(CliError::new(format!(
-                        "{problem}. Build it into the image, or copy it to the nodes and mount it by an absolute path"
+                        "{problem}. Build it into the image, or copy it to the nodes and mount it by an absolute path outside the project"
                     )));
                 }
                 warnings.push(format!(
-                    "WARNING: {problem}. Tasks get what their node has at that path."
+                    "WARNING: {problem}. Tasks get what their node has at that path, which may be nothing: copy it there."
                 ));
             }
         }
@@ -146,7 +146,7 @@ pub(super) fn add(
 }
 
 /// Configuration files are often mounted without `:ro`.
-fn is_text_file(path: &Path) -> bool {
+pub(super) fn is_text_file(path: &Path) -> bool {
     let mut start = Vec::new();
     path.is_file()
         && fs::File::open(path)
@@ -161,8 +161,7 @@ fn pack(path: &Path) -> io::Result<Option<Vec<u8>>> {
         return Ok(None);
     }
     let entry = Reader::default().read(path, &path.metadata()?, 0)?;
-    let is_empty = entry.is_dir() && entry.children.is_empty();
-    (!is_empty).then(|| entry.pack()).transpose()
+    entry.pack().map(Some)
 }
 
 /// The targets that references to the secret of this source have.

@@ -99,3 +99,25 @@ fn data_of_a_service_on_this_machine_is_not_copied() {
         assert_eq!(stack.secrets.len(), secrets, "{mount}");
     }
 }
+
+#[test]
+fn data_cannot_be_left_behind_by_deploying_from_another_directory() {
+    let [first, second] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    for (keys, is_accepted) in [
+        ("volumes: ['./db:/a']", false),
+        ("volumes: ['./db:/a:ro']", true),
+    ] {
+        let running = [json!({"Spec": deploy(first.path(), keys, &[]).unwrap().0.services[0]})];
+        deploy(first.path(), keys, &running).unwrap();
+        assert_eq!(deploy(second.path(), keys, &running).is_ok(), is_accepted);
+    }
+}
+
+#[test]
+fn an_empty_directory_and_a_file_with_an_absolute_path_are_copied() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::create_dir(dir.path().join("own")).unwrap();
+    fs::write(dir.path().join("conf"), "a").unwrap();
+    let keys = format!("volumes: ['./own:/a', '{}/conf:/b']", dir.path().display());
+    assert_eq!(deploy(dir.path(), &keys, &[]).unwrap().0.secrets.len(), 2);
+}
