@@ -22,6 +22,9 @@ pub(super) struct Copier<'a> {
     markers: &'a Path,
     /// Other tasks may have mounted this very file, and would lose their writes if it got a new inode.
     is_writable_file: bool,
+    is_writable: bool,
+    /// The whole source was missing. Otherwise a missing entry that was copied once has been deleted on the node.
+    is_new: bool,
     kept: Vec<PathBuf>,
 }
 
@@ -37,6 +40,8 @@ impl<'a> Copier<'a> {
         let mut copier = Self {
             markers,
             is_writable_file: is_writable && !wanted.is_dir(),
+            is_writable,
+            is_new: false,
             kept: Vec::new(),
         };
         let (parent, name) = path
@@ -54,6 +59,8 @@ impl<'a> Copier<'a> {
             // A mount of a missing file has left an empty directory. Nothing else can be removed in this way.
             let _ = fs::remove_dir(&at);
         }
+        let is_empty = fs::read_dir(&at).is_ok_and(|mut it| it.next().is_none());
+        copier.is_new = !at.exists() || is_empty && !is_writable;
         copier.update(&at, path, Some(wanted), false)?;
         Ok(copier.kept)
     }
@@ -68,6 +75,9 @@ impl<'a> Copier<'a> {
         is_beside_data: bool,
     ) -> io::Result<()> {
         let found = read(at)?;
+        if self.stays(path, found.as_ref(), wanted) {
+            return Ok(());
+        }
         let is_own = found.as_ref().is_none_or(|it| self.is_own(path, it));
         match (&found, wanted) {
             (Some(old), Some(new)) if old.is_dir() && new.is_dir() => {
@@ -117,11 +127,27 @@ impl<'a> Copier<'a> {
                 self.update_dir(at, path, new)?;
             }
         }
+        if wanted.is_none() {
+            let _ = fs::remove_file(self.version_link(path));
+        }
         match &found {
             Some(old) if wanted.map(content) != Some(content(old)) => {
                 fs::remove_file(self.marker(path, content(old)))
             }
             _ => Ok(()),
+        }
+    }
+
+    /// A file that the node has deleted stays deleted. A writable binary file is not removed or emptied, because it may be
+    /// the last copy of a database.
+    fn stays(&self, path: &Path, found: Option<&Entry>, wanted: Option<&Entry>) -> bool {
+        match found {
+            None => !self.is_new && wanted.is_some_and(|it| self.had_version(path, it)),
+            Some(old) => {
+                self.is_writable
+                    && old.data.contains(&0)
+                    && wanted.is_none_or(|it| it.data.is_empty())
+            }
         }
     }
 

@@ -82,3 +82,16 @@ fn a_written_file_is_reported_only_if_the_project_has_changed_it() {
     let reported = ["1", "2", "2", "1", ""].map(|it| copy(dir.path(), &[("a", it)]));
     assert_eq!(reported, [0, 1, 1, 0, 0]);
 }
+
+#[test]
+fn a_deleted_file_stays_deleted_and_a_binary_one_stays() {
+    let dir = tempfile::tempdir().unwrap();
+    let root = dir.path();
+    copy(root, &[("db", "\0"), ("install", "1")]);
+    fs::remove_file(root.join("project/conf/install")).unwrap();
+    copy(root, &[("install", "1")]);
+    assert_eq!(listing(root), "db=\0");
+    fs::remove_dir_all(root.join("project")).unwrap();
+    copy(root, &[("install", "1")]);
+    assert_eq!(listing(root), "install=1");
+}
