@@ -43,7 +43,13 @@ fn apply(
 ) -> Result<Vec<String>, CliError> {
     let older = nodes.iter().find(|it| it.lacks(Capability::Compose));
     let mut left_out = Vec::new();
-    for spec in &mut stack.services {
+    let stateful = Vec::from_iter(
+        stack
+            .services
+            .iter()
+            .map(|it| has_own_data(it, &stack.services)),
+    );
+    for (spec, is_stateful) in stack.services.iter_mut().zip(stateful) {
         if spec["Labels"][COMPOSE_LABEL].is_null() {
             let is_affected =
                 |it: &Value| is_anonymous(it) || stack.project_paths.contains(text(it, "/Source"));
@@ -57,7 +63,7 @@ fn apply(
         if is_enabled(spec) && !is_job {
             name_anonymous_volumes(name, spec);
             keep_image_volumes(spec, running);
-            if may_be_one_shot(spec) {
+            if !is_stateful && may_be_one_shot(spec) {
                 spec["TaskTemplate"]["RestartPolicy"] =
                     json!({"Condition": "on-failure", "MaxAttempts": 0});
             }
@@ -103,6 +109,23 @@ fn may_be_one_shot(spec: &Value) -> bool {
         && task["ContainerSpec"]["Labels"][skep_objects::PORTS_LABEL].is_null()
         && spec["Labels"][HTTP_LABEL].is_null()
         && spec["UpdateConfig"].is_null()
+}
+
+/// A database has a volume or directory of its own, whereas a one-shot service prepares that of another service.
+fn has_own_data(spec: &Value, all: &[Value]) -> bool {
+    mounts(spec).any(|own| {
+        let source = text(own, "/Source");
+        let mut others = all
+            .iter()
+            .filter(|it| it["Name"] != spec["Name"])
+            .flat_map(mounts);
+        let is_file =
+            !crate::caller::is_hidden() && own["Type"] == "bind" && Path::new(source).is_file();
+        own["ReadOnly"] != true
+            && !source.is_empty()
+            && !is_file
+            && others.all(|it| it["Source"] != source)
+    })
 }
 
 fn is_anonymous(mount: &Value) -> bool {

@@ -33,6 +33,7 @@ fn only_a_service_that_may_be_one_shot_gets_a_restart_policy() {
     for (keys, expected) in [
         ("user: u", "on-failure"),
         ("restart: always", "any"),
+        ("volumes: ['./db:/data']", ""),
         ("ports: ['80:80']", ""),
         ("deploy: {labels: [skep.compose=false]}", ""),
     ] {
