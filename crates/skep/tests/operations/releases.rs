@@ -64,6 +64,11 @@ fn an_application_is_released_as_a_whole() {
         "hook badsql key-1,app 1 key-1,db key-2,hook 1 key-2,app 1 key-2,app 1 key-2"
     );
 
+    assert_has(
+        &sh(host, "skep stack rollback shop").refused(),
+        "would replace the secret shop_key.v2",
+    );
+
     let refusal = sh(host, &format!("V=crash {DEPLOY} --atomic shop")).refused();
     assert_has(&refusal, "worker crash ***");
     assert_has(&refusal, "It was rolled back.");

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use skep_objects::SCHEDULE_LABEL;
 use skep_objects::jobs::CRONJOB_SCHEDULE;
 use skep_objects::labels::STACK;
-use skep_objects::swarmkit::{Service, ServiceSpec, service_spec::Mode};
+use skep_objects::project_files::mount_target;
+use skep_objects::swarmkit::{SecretReference, Service, ServiceSpec, service_spec::Mode};
 use skep_store::View;
 
 pub fn name(spec: &ServiceSpec) -> &str {
@@ -97,26 +98,33 @@ pub fn exclusive_resources(spec: Option<&ServiceSpec>) -> BTreeSet<String> {
     ports.chain(mounts.map(|it| it.source.clone())).collect()
 }
 
+/// The references of both specs that have the same target and another secret.
+pub fn changed_secrets<'a>(
+    old: &'a ServiceSpec,
+    new: &'a ServiceSpec,
+) -> impl Iterator<Item = (&'a SecretReference, &'a SecretReference)> {
+    let secrets =
+        |spec: &'a ServiceSpec| spec.container_spec().into_iter().flat_map(|it| &it.secrets);
+    secrets(new).filter_map(move |after| {
+        let before = secrets(old).find(|it| it.target == after.target)?;
+        (before.secret_id != after.secret_id).then_some((before, after))
+    })
+}
+
 /// A line for a changed image, and for each secret that has another version.
 pub fn notable_changes(old: &ServiceSpec, new: &ServiceSpec) -> Vec<String> {
-    let (service, mut lines) = (name(new), Vec::new());
-    let Some((old, new)) = old.container_spec().zip(new.container_spec()) else {
-        return lines;
-    };
-    if old.image != new.image {
-        lines.push(format!(
-            "Image of {service}: {} -> {}",
-            old.image, new.image
-        ));
-    }
-    for secret in &new.secrets {
-        let before = old.secrets.iter().find(|it| it.target == secret.target);
-        if let Some(before) = before.filter(|it| it.secret_id != secret.secret_id) {
-            lines.push(format!(
-                "Secret of {service}: {} -> {}",
-                before.secret_name, secret.secret_name
-            ));
-        }
-    }
-    lines
+    let service = name(new);
+    let images = old
+        .container_spec()
+        .zip(new.container_spec())
+        .filter(|it| it.0.image != it.1.image);
+    let image = images.map(|it| format!("Image of {service}: {} -> {}", it.0.image, it.1.image));
+    let secrets = changed_secrets(old, new).map(|(before, after)| match mount_target(after) {
+        Some(path) => format!("Project files of {service}: {path}"),
+        None => format!(
+            "Secret of {service}: {} -> {}",
+            before.secret_name, after.secret_name
+        ),
+    });
+    image.into_iter().chain(secrets).collect()
 }

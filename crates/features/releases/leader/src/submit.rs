@@ -3,6 +3,7 @@
 use prost::Message as _;
 use skep_manager::LeaderServices;
 use skep_manager::support::{ControlError, hold_back_image};
+use skep_objects::project_files::mount_target;
 use skep_release::{Options, Release, RollbackRequest, State};
 use skep_store::records::NamedRecord as _;
 use skep_store::{StoreObject as _, Tx};
@@ -33,7 +34,13 @@ pub fn submit(tx: &mut Tx, features: &LeaderServices, submission: Submission) ->
     }
     match submission.action {
         Action::Deploy(deployment) => deploy(tx, features, stack, deployment),
-        Action::RollBack(request) => roll_back(tx, features, stack, &request),
+        Action::RollBack(request) => {
+            let number = roll_back(tx, features, stack, &request)?;
+            if request.release.is_none() {
+                refuse_old_secrets(tx, stack)?;
+            }
+            Ok(number)
+        }
         Action::Check(mut deployment, objects) => {
             let mut trial = tx.dry_run();
             check::add_objects(&mut trial, objects)?;
@@ -147,6 +154,28 @@ fn roll_back(
         }
     }
     Ok(number)
+}
+
+/// An old password may no longer work, or may have leaked, so the user has to name the release that has it.
+fn refuse_old_secrets(tx: &Tx, stack: &str) -> Result<()> {
+    let Some(rollback) = Progress::running(tx, stack)? else {
+        return Ok(());
+    };
+    for wanted in rollback.specs(tx)?.iter() {
+        let current = tx
+            .service_by_name(specs::name(wanted))
+            .and_then(|it| it.spec.as_ref());
+        let mut changed = current
+            .into_iter()
+            .flat_map(|it| specs::changed_secrets(it, wanted));
+        if let Some((new, old)) = changed.find(|it| mount_target(it.0).is_none()) {
+            return Err(ControlError::Precondition(format!(
+                "the {} would replace the secret {} with {}. If that still works, name the release: skep stack rollback {stack} NUMBER",
+                rollback.release.description, new.secret_name, old.secret_name
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Ends the running release. If it is atomic, the same transaction begins its rollback.
