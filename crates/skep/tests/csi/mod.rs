@@ -164,10 +164,12 @@ fn the_volume_grows(site: &Site, storage: &Storage) {
     grown.ok();
     eventually("the node has made the file system larger", || {
         let shown = inspect(&site.cluster.hosts[0], "data");
-        let is_larger = shown["ClusterVolume"]["Info"]["CapacityBytes"] == 20 << 20;
+        if shown["ClusterVolume"]["Info"]["CapacityBytes"] != 20 << 20 {
+            return Err(shown.to_string());
+        }
         let calls = storage.take_calls();
         let is_expanded = calls.iter().any(|call| call.contains("NodeExpandVolume"));
-        if is_larger && is_expanded {
+        if is_expanded {
             Ok(())
         } else {
             Err(format!("{calls:?} {shown}"))
