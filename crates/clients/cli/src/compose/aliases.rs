@@ -16,11 +16,12 @@ struct Alias<'a> {
     name: &'a str,
 }
 
-pub(super) fn apply(file: &mut Value, budget: &Budget) -> Result<(), CliError> {
+/// Returns the aliases that it has added.
+pub(super) fn apply(file: &mut Value, budget: &Budget) -> Result<BTreeSet<String>, CliError> {
     let services = file["services"].as_object().cloned().unwrap_or_default();
     let aliases = requested(&services);
     let owners = owners(&services, &aliases);
-    let mut ignored = BTreeSet::new();
+    let (mut ignored, mut added) = (BTreeSet::new(), BTreeSet::new());
     for alias in aliases.iter().filter(|it| it.name != it.target) {
         let shared = &networks(file, alias.user) & &networks(file, alias.target);
         // An alias is for the whole network, so with two owners it would lead clients to the wrong service.
@@ -32,10 +33,11 @@ pub(super) fn apply(file: &mut Value, budget: &Budget) -> Result<(), CliError> {
         for network in shared {
             budget.spend_on(&name)?;
             match &mut file["services"][alias.target]["networks"][network]["aliases"] {
-                Value::Array(list) if list.contains(&name) => {}
+                Value::Array(list) if list.contains(&name) => continue,
                 Value::Array(list) => list.push(name.clone()),
                 other => *other = Value::Array(vec![name.clone()]),
             }
+            added.insert(alias.name.to_owned());
         }
     }
     for alias in aliases
@@ -44,7 +46,7 @@ pub(super) fn apply(file: &mut Value, budget: &Budget) -> Result<(), CliError> {
     {
         super::ignored_keys::remove(&mut file["services"][alias.user], alias.key);
     }
-    Ok(())
+    Ok(added)
 }
 
 fn requested(services: &Map<String, Value>) -> Vec<Alias<'_>> {

@@ -59,6 +59,8 @@ pub(crate) struct Stack {
     pub project_paths: BTreeSet<String>,
     /// `None` if the file's author may not read this process's files.
     pub project_dir: Option<PathBuf>,
+    /// The network aliases that come from `container_name` and `links`.
+    pub added_aliases: BTreeSet<String>,
 }
 
 struct Parts<'a> {
@@ -179,6 +181,7 @@ pub(crate) fn convert(loaded: &StackFile, stack: &str) -> Result<Stack, CliError
     }
     if loaded.dialect == Dialect::Compose {
         converted.project_dir = (!crate::caller::is_hidden()).then(|| loaded.dir.clone());
+        converted.added_aliases.clone_from(&loaded.added_aliases);
         escape_variables(&mut converted.services);
     }
     Ok(converted)

@@ -3,6 +3,7 @@
 mod checks;
 mod project;
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use serde_json::{Map, Value, json};
@@ -67,6 +68,8 @@ pub(crate) struct StackFile {
     pub builds: Vec<Build>,
     /// Why the stack cannot work. A new stack is refused, and a running one gets a warning.
     pub defect: Option<String>,
+    /// The network aliases that come from `container_name` and `links`.
+    pub added_aliases: BTreeSet<String>,
     /// Why the file is not read in Docker's format, although it has a version.
     pub fallback_reason: Option<String>,
 }
@@ -134,15 +137,14 @@ fn load_as(
     if !options.is_shown || dialect == Dialect::Compose {
         long_forms::add_predefined_networks(&mut file);
     }
-    let mut defect = None;
+    let (mut defect, mut added_aliases) = (None, BTreeSet::new());
     if !options.is_shown {
-        if !is_strict {
-            warnings.extend(ignored_keys::replace_bridges(&mut file));
-        }
+        let bridges = (!is_strict).then(|| ignored_keys::replace_bridges(&mut file));
+        warnings.extend(bridges.into_iter().flatten());
         if dialect == Dialect::Compose {
             defect = static_addresses::unreachable_dns(&file);
             warnings.extend(static_addresses::warnings(&file));
-            aliases::apply(&mut file, &variables.budget)?;
+            added_aliases = aliases::apply(&mut file, &variables.budget)?;
         }
         warnings.extend(dialect.remove_ignored_keys(&mut file));
     }
@@ -154,6 +156,7 @@ fn load_as(
         warnings,
         builds,
         defect,
+        added_aliases,
         fallback_reason: None,
     })
 }

@@ -21,6 +21,7 @@ use crate::cmd::typed::get;
 use crate::compose::{NAMESPACE_LABEL, Stack};
 use crate::context::Context;
 use crate::error::CliError;
+use crate::json::elements;
 
 /// Returns warnings. `running` has the stack's current services.
 pub(super) async fn add(
@@ -55,7 +56,9 @@ fn apply(
                 |it: &Value| is_anonymous(it) || stack.project_paths.contains(text(it, "/Source"));
             if current(spec, running).map_or(older.is_none(), is_enabled) {
                 spec["Labels"][COMPOSE_LABEL] = "true".into();
-            } else if mounts(spec).any(is_affected) {
+            } else if drop_new_aliases(spec, running, &stack.added_aliases)
+                || mounts(spec).any(is_affected)
+            {
                 left_out.push(text(spec, "/Name").to_owned());
             }
         }
@@ -75,13 +78,40 @@ fn apply(
     if !left_out.is_empty() {
         let upgrade = older.map(|it| format!("upgrade node {} and ", it.description.hostname));
         warnings.push(format!(
-            "WARNING: project files are not copied, and anonymous volumes do not survive updates, for {}. \
+            "WARNING: project files are not copied, anonymous volumes do not survive updates, \
+             and container_name and links are ignored, for {}. \
              To change that, {}set {COMPOSE_LABEL}=true in deploy.labels, which replaces the tasks.",
             left_out.join(", "),
             upgrade.unwrap_or_default()
         ));
     }
     Ok(warnings)
+}
+
+/// An unchanged file must not replace the tasks of a running service. Returns whether it has dropped any.
+fn drop_new_aliases(spec: &mut Value, running: &[Value], added: &BTreeSet<String>) -> bool {
+    let Some(old) = current(spec, running) else {
+        return false;
+    };
+    let known = Vec::from_iter(
+        elements(&old["TaskTemplate"]["Networks"]).flat_map(|it| elements(&it["Aliases"])),
+    );
+    let is_new = |alias: &Value| {
+        alias.as_str().is_some_and(|it| added.contains(it)) && !known.contains(&alias)
+    };
+    let networks = spec
+        .pointer_mut("/TaskTemplate/Networks")
+        .and_then(Value::as_array_mut);
+    let mut has_dropped = false;
+    for aliases in networks
+        .into_iter()
+        .flatten()
+        .filter_map(|it| it.get_mut("Aliases")?.as_array_mut())
+    {
+        has_dropped |= aliases.iter().any(is_new);
+        aliases.retain(|it| !is_new(it));
+    }
+    has_dropped
 }
 
 /// The spec with which this service runs.

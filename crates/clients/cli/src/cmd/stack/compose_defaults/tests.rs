@@ -122,3 +122,16 @@ fn an_empty_directory_and_a_file_with_an_absolute_path_are_copied() {
     let keys = format!("volumes: ['./own:/a', '{}/conf:/b']", dir.path().display());
     assert_eq!(deploy(dir.path(), &keys, &[]).unwrap().0.secrets.len(), 2);
 }
+
+#[test]
+fn a_running_service_gets_no_alias_that_would_replace_its_tasks() {
+    let dir = tempfile::tempdir().unwrap();
+    let running = [json!({"Spec": {"Name": "s_a"}})];
+    for (running, aliases) in [(&running[..], json!(["a"])), (&[], json!(["pg", "a"]))] {
+        let (stack, _) = deploy(dir.path(), "container_name: pg", running).unwrap();
+        assert_eq!(
+            stack.services[0]["TaskTemplate"]["Networks"][0]["Aliases"],
+            aliases
+        );
+    }
+}
