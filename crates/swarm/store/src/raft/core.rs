@@ -119,6 +119,8 @@ pub(crate) trait RaftCore: Send {
     fn forget_leader(&mut self, ticks: usize, pause: usize);
     /// Sets whether to ask the others before an election.
     fn set_pre_vote(&mut self, is_on: bool);
+    /// Sets the election timeout. The configured one is the lower limit.
+    fn set_election_ticks(&mut self, ticks: usize);
     /// Appends entries in order. Appends all or none.
     fn propose(&mut self, entries: Vec<Bytes>) -> Result<(), CoreError>;
     /// Appends a configuration change. It is dropped while another one is not applied yet.

@@ -8,6 +8,7 @@
 mod config;
 mod consensus;
 pub(crate) mod core;
+mod delays;
 mod membership;
 mod node;
 mod outbox;

@@ -81,7 +81,7 @@ impl SteppedMember {
     /// Reports that the disk has kept the member waiting between the two halves for longer than a
     /// leader may.
     pub fn give_up(&mut self) {
-        if self.replica.disk_timeout().is_some() && !self.withdrew_leadership {
+        if self.replica.leads_others() && !self.withdrew_leadership {
             self.withdrew_leadership = true;
             watchdog::refuse(&self.store);
         }

@@ -1,9 +1,7 @@
-//! Watches a leader's thread from outside, in case its disk hangs.
+//! Sends heartbeats while the thread that drives raft waits for the disk, so that a slow disk causes no election.
 //!
-//! The thread that drives raft waits for the disk. Meanwhile it sends no heartbeats, so the other members
-//! elect a leader, and this member does not hear of it. So another thread must withdraw its claim to lead.
-//! The watchdog does so before the others can have elected a leader. The thread itself steps down when its
-//! disk responds again.
+//! A disk that exceeds its timeout hangs. Then the heartbeats end, and a leader's claim to lead is withdrawn before
+//! the others can have elected another. The thread itself steps down when its disk responds again.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,12 +9,17 @@ use std::thread::{JoinHandle, Thread};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
+use skep_objects::raftpb::Message;
 use tokio::sync::watch;
 
 use super::core::Role;
 use super::status::{Health, RaftStatus};
+use super::transport::Transport;
 use crate::store::Store;
 use crate::update::CommitError;
+
+/// Ticks between checks, as between the heartbeats of an idle leader.
+const CHECK_TICKS: u32 = 3;
 
 /// State shared with the member's thread.
 #[derive(Debug)]
@@ -25,13 +28,22 @@ pub(super) struct Watchdog {
     watcher: Thread,
 }
 
+/// What the watchdog does while the thread is busy.
+#[derive(Debug, Default)]
+pub(super) struct Settings {
+    /// Empty if the member has neither a leader nor followers.
+    pub(super) keep_alives: Vec<Message>,
+    pub(super) tick: Duration,
+    pub(super) disk_timeout: Duration,
+    pub(super) leads_others: bool,
+}
+
 #[derive(Debug, Default)]
 struct State {
     /// Since when the thread has been working, which includes waiting for the disk. None while it waits for
     /// work.
     busy: Option<Instant>,
-    /// The longest time that the thread may work. None for a member that leads no other.
-    disk_timeout: Option<Duration>,
+    settings: Settings,
     withdrew_leadership: bool,
     is_over: bool,
 }
@@ -41,6 +53,7 @@ impl Watchdog {
     pub(super) fn begin(
         store: Store,
         status: watch::Sender<RaftStatus>,
+        transport: Arc<dyn Transport>,
         now: fn() -> Instant,
     ) -> std::io::Result<(Arc<Watchdog>, JoinHandle<()>)> {
         let (sender, receiver) = std::sync::mpsc::channel::<Arc<Watchdog>>();
@@ -48,7 +61,7 @@ impl Watchdog {
             .name("raft-watchdog".to_owned())
             .spawn(move || {
                 if let Ok(watchdog) = receiver.recv() {
-                    watchdog.watch(&store, &status, now);
+                    watchdog.watch(&store, &status, &*transport, now);
                 }
             })?;
         let watchdog = Arc::new(Watchdog {
@@ -70,11 +83,10 @@ impl Watchdog {
         self.state().busy = None;
     }
 
-    /// Sets how long the thread may wait for the disk before the member must stop leading.
-    pub(super) fn set_disk_timeout(&self, disk_timeout: Option<Duration>) {
+    pub(super) fn configure(&self, settings: Settings) {
         let mut state = self.state();
-        let has_changed = state.disk_timeout != disk_timeout;
-        state.disk_timeout = disk_timeout;
+        let has_changed = state.settings.keep_alives.len() != settings.keep_alives.len();
+        state.settings = settings;
         drop(state);
         if has_changed {
             self.watcher.unpark();
@@ -98,26 +110,37 @@ impl Watchdog {
         self.state.lock()
     }
 
-    fn watch(&self, store: &Store, status: &watch::Sender<RaftStatus>, now: fn() -> Instant) {
+    fn watch(
+        &self,
+        store: &Store,
+        status: &watch::Sender<RaftStatus>,
+        transport: &dyn Transport,
+        now: fn() -> Instant,
+    ) {
         loop {
             let pause = {
-                let mut state = self.state();
+                let state = &mut *self.state();
                 if state.is_over {
                     return;
                 }
-                let waited = state
-                    .busy
-                    .map(|since| now().saturating_duration_since(since));
-                let is_late = waited > state.disk_timeout;
-                if state.disk_timeout.is_some() && is_late && !state.withdrew_leadership {
+                let settings = &state.settings;
+                let waited = state.busy.map_or(Duration::ZERO, |since| {
+                    now().saturating_duration_since(since)
+                });
+                if (settings.tick..settings.disk_timeout).contains(&waited) {
+                    for message in &settings.keep_alives {
+                        transport.send(message.clone());
+                    }
+                } else if waited >= settings.disk_timeout
+                    && settings.leads_others
+                    && !state.withdrew_leadership
+                {
                     state.withdrew_leadership = true;
                     tracing::error!("disk does not respond: this manager gives up leadership");
                     refuse(store);
                     status.send_modify(show_as_follower);
                 }
-                // The thread cannot be late any sooner.
-                let waited = waited.filter(|_| !is_late).unwrap_or_default();
-                state.disk_timeout.map(|it| it.saturating_sub(waited))
+                (!settings.keep_alives.is_empty()).then_some(settings.tick * CHECK_TICKS)
             };
             match pause {
                 Some(pause) => std::thread::park_timeout(pause),

@@ -163,3 +163,27 @@ async fn a_leader_whose_disk_hangs_is_replaced_and_comes_back() {
         network.stop(node).await;
     }
 }
+
+/// Twice the election timeout of these tests, as 2 s are by default.
+const SLOW_SYNC: Duration = Duration::from_millis(400);
+
+#[tokio::test]
+async fn with_slow_disks_everywhere_writes_succeed_and_a_lost_leader_is_replaced() {
+    let (network, dirs) = (Network::default(), dirs());
+    let members = braked(&network, &dirs).await;
+    for (.., brake) in &members {
+        brake.set(Some(SLOW_SYNC));
+    }
+    for n in 0..4 {
+        create(&members[0].0, &format!("t{n}")).await.unwrap();
+    }
+    network.stop(&members[0].1).await;
+    let new = tokio::select! {
+        () = leads(&members[1].1) => &members[1],
+        () = leads(&members[2].1) => &members[2],
+    };
+    create(&new.0, "after").await.unwrap();
+    for (_, node, _) in &members[1..] {
+        network.stop(node).await;
+    }
+}

@@ -53,6 +53,14 @@ impl RaftCore for Consensus {
         self.config.pre_vote = is_on;
     }
 
+    fn set_election_ticks(&mut self, ticks: usize) {
+        let ticks = ticks.max(self.config.election_ticks);
+        if ticks != self.election_ticks {
+            self.election_ticks = ticks;
+            self.draw_timeout();
+        }
+    }
+
     fn propose(&mut self, entries: Vec<Bytes>) -> Result<(), CoreError> {
         if !self.accepts_entries() {
             return Err(CoreError::Dropped);

@@ -53,6 +53,8 @@ pub(crate) struct Consensus {
     members: Members,
     /// Ticks since this member heard of its leader or gave a vote. On a leader: since its last quorum check.
     elapsed: usize,
+    /// The least election timeout. It is longer than configured after delays.
+    election_ticks: usize,
     /// The election timeout, in ticks.
     timeout: usize,
     random: Random,
@@ -91,6 +93,7 @@ impl Consensus {
             log: MemoryLog::new(start).map_err(CoreError::Refused)?,
             members,
             elapsed: 0,
+            election_ticks: config.election_ticks,
             timeout: 0,
             random: Random::new(config.seed ^ config.raft_id),
             since_heartbeat: 0,
@@ -136,7 +139,7 @@ impl Consensus {
 
     /// Picks a random election timeout. Members with different timeouts seldom split the vote.
     fn draw_timeout(&mut self) {
-        let ticks = self.config.election_ticks;
+        let ticks = self.election_ticks;
         self.timeout = ticks + self.random.below(ticks);
     }
 

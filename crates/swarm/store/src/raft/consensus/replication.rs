@@ -33,7 +33,7 @@ impl Consensus {
     pub(super) fn lead(&mut self) {
         self.elapsed += 1;
         self.since_heartbeat += 1;
-        if self.elapsed >= self.config.election_ticks {
+        if self.elapsed >= self.election_ticks {
             self.elapsed = 0;
             self.successor = None;
             self.count_followers();

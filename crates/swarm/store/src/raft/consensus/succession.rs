@@ -39,7 +39,9 @@ impl Consensus {
         let Some(succession) = &mut self.succession else {
             return false;
         };
-        if succession.tries == 0 {
+        // With slow disks, the next try would discard the votes that are being written.
+        let is_slow = self.election_ticks > self.config.election_ticks;
+        if succession.tries == 0 || is_slow && succession.term != self.term {
             self.succession = None;
             return false;
         }

@@ -17,6 +17,7 @@ use tokio::sync::{oneshot, watch};
 
 use self::thread::{Worker, now, salt};
 use super::config::{RaftConfig, SnapshotPolicy};
+use super::delays::Delays;
 use super::membership::{Member, Membership};
 use super::replica::{ConfError, MemberChange, OpenError, Replica, SnapshotDone};
 use super::status::RaftStatus;
@@ -94,6 +95,7 @@ impl RaftNode {
             }
         };
         let tick = config.tick;
+        let election_ticks = u32::try_from(config.election_ticks).unwrap_or(u32::MAX);
         let counters = Arc::new(RaftCounters::default());
         let disk = Arc::new(TimedDisk::new(disk, counters.clone()));
         let (mut replica, store) =
@@ -101,7 +103,8 @@ impl RaftNode {
         replica.counters = counters.clone();
         let (status_out, status) = watch::channel(replica.status());
         let (watchdog, watcher) =
-            Watchdog::begin(store.clone(), status_out.clone(), now).map_err(StartError::Thread)?;
+            Watchdog::begin(store.clone(), status_out.clone(), transport.clone(), now)
+                .map_err(StartError::Thread)?;
         let (membership_out, membership) = watch::channel(replica.membership().clone());
         let waiting_messages = Arc::new(AtomicUsize::new(0));
         let worker = Worker {
@@ -116,6 +119,7 @@ impl RaftNode {
             watchdog: watchdog.clone(),
             helpers: vec![watcher],
             tick,
+            delays: Delays::new(tick * election_ticks, now()),
             leaderless_since: None,
         };
         let thread = std::thread::Builder::new()

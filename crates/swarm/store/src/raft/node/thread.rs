@@ -11,11 +11,12 @@ use tokio::sync::watch;
 
 use super::Command;
 use crate::metrics;
+use crate::raft::delays::Delays;
 use crate::raft::membership::Membership;
 use crate::raft::replica::Replica;
 use crate::raft::status::{Health, RaftStatus};
 use crate::raft::transport::Transport;
-use crate::raft::watchdog::Watchdog;
+use crate::raft::watchdog::{Settings, Watchdog};
 
 /// How long a commit may wait for new entries that carry it to the other members.
 const COMMIT_NOTICE_DELAY: Duration = Duration::from_millis(10);
@@ -40,6 +41,7 @@ pub(super) struct Worker {
     pub(super) watchdog: Arc<Watchdog>,
     pub(super) helpers: Vec<JoinHandle<()>>,
     pub(super) tick: Duration,
+    pub(super) delays: Delays,
     /// When the last leader was lost, until another one is known.
     pub(super) leaderless_since: Option<Instant>,
 }
@@ -57,6 +59,7 @@ impl Worker {
             self.watchdog.begin_waiting();
             let received = self.inbox.recv_timeout(wait);
             self.watchdog.begin_work(now());
+            self.note_delay(wake_at);
             while next_tick < tick_at.min(now()) {
                 self.replica.count_tick();
                 next_tick += self.tick;
@@ -78,7 +81,8 @@ impl Worker {
             // The time spent waiting for the disk does not count. Messages that arrived meanwhile
             // are handled first, and one tick replaces all that were missed.
             if now() >= next_tick {
-                self.replica.tick();
+                self.replica.count_tick();
+                self.advance();
                 next_tick = now() + self.tick;
             }
             self.check_watchdog();
@@ -106,10 +110,29 @@ impl Worker {
             if self.replica.has_messages() {
                 self.deliver();
             }
+            self.configure_watchdog();
+            let start = now();
             self.replica.carry_out();
+            self.note_delay(start);
             self.check_watchdog();
         }
         self.replica.settle();
+    }
+
+    fn note_delay(&mut self, since: Instant) {
+        let now = now();
+        self.delays.note(now.saturating_duration_since(since), now);
+        self.replica
+            .set_election_timeout(self.delays.election_timeout());
+    }
+
+    fn configure_watchdog(&self) {
+        self.watchdog.configure(Settings {
+            keep_alives: self.replica.keep_alives(),
+            tick: self.tick,
+            disk_timeout: self.delays.disk_timeout(),
+            leads_others: self.replica.leads_others(),
+        });
     }
 
     /// Steps down if the disk hung while this member led. This must come before the member sends
@@ -143,6 +166,7 @@ impl Worker {
             Command::Step(message) => {
                 self.waiting_messages.fetch_sub(1, Ordering::Relaxed);
                 metrics::count(&self.replica.counters.received);
+                self.delays.note_received(&message, now());
                 self.replica.step(*message);
             }
             Command::Wake => {}
@@ -182,7 +206,7 @@ impl Worker {
             });
         }
         self.replica.note_indices();
-        self.watchdog.set_disk_timeout(self.replica.disk_timeout());
+        self.configure_watchdog();
         let status = self.replica.status();
         self.status.send_if_modified(|known| {
             let changed = *known != status;
@@ -217,6 +241,7 @@ impl Worker {
             .sent
             .fetch_add(count, Ordering::Relaxed);
         for message in messages {
+            self.delays.note_sent(&message, now());
             if message.r#type() == MessageType::Snap {
                 self.send_snapshot(message);
             } else {

@@ -16,6 +16,7 @@ impl Replica {
     }
 
     /// Advances the time by a tick.
+    #[cfg(feature = "testing")]
     pub(crate) fn tick(&mut self) {
         self.count_tick();
         self.advance();

@@ -106,12 +106,38 @@ impl Replica {
         }
     }
 
-    /// How long this member may wait for its disk before it must give up leadership. This is less
-    /// than the other members need to elect a leader. None if it leads no other member.
-    pub(crate) fn disk_timeout(&self) -> Option<Duration> {
-        let leads = self.is_announced() && !self.membership.is_only_voter(self.me.raft_id);
-        let ticks = u32::try_from(self.config.election_ticks).unwrap_or(u32::MAX);
-        leads.then(|| self.config.tick * ticks * 4 / 5)
+    /// Whether another member could lead in place of this one.
+    pub(crate) fn leads_others(&self) -> bool {
+        self.is_announced() && !self.membership.is_only_voter(self.me.raft_id)
+    }
+
+    /// The messages that show a leader or its followers that this member is alive. They say nothing about the log, so
+    /// they can be sent while it is written.
+    pub(crate) fn keep_alives(&self) -> Vec<Message> {
+        let (status, own) = (self.core.status(), self.me.raft_id);
+        let message = |kind: MessageType, to| Message {
+            r#type: Some(kind.into()),
+            to: Some(to),
+            from: Some(own),
+            term: Some(status.term),
+            ..Message::default()
+        };
+        match status.leader.filter(|_| self.is_running()) {
+            Some(leader) if leader == own => {
+                let others = self.membership.members().filter(|it| it.raft_id != own);
+                others
+                    .map(|it| message(MessageType::Heartbeat, it.raft_id))
+                    .collect()
+            }
+            Some(leader) => vec![message(MessageType::HeartbeatResp, leader)],
+            None => Vec::new(),
+        }
+    }
+
+    pub(crate) fn set_election_timeout(&mut self, timeout: Duration) {
+        let ticks = timeout.as_nanos() / self.config.tick.as_nanos().max(1);
+        self.core
+            .set_election_ticks(usize::try_from(ticks).unwrap_or_default());
     }
 
     /// Gives up leadership, because the disk hung and the other members may have elected a leader.
