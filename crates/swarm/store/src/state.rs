@@ -172,7 +172,10 @@ impl State {
     /// Refuses writes from now on, and fails those in flight.
     pub(crate) fn refuse(&mut self, why: CommitError) {
         let lost = match &why {
-            CommitError::NotLeader => CommitError::LeadershipLost,
+            CommitError::NotLeader | CommitError::Hanging => CommitError::LeadershipLost,
+            CommitError::ReadOnly(why) => {
+                CommitError::ReadOnly(format!("{why} (this change may still be applied)"))
+            }
             other => other.clone(),
         };
         self.access = Access::Refused(why);

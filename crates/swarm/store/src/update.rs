@@ -11,7 +11,9 @@ pub enum CommitError {
     #[error("this manager is not the leader of the swarm")]
     NotLeader,
     /// Leadership was lost before the commit was known. Whether the write takes effect is unknown.
-    #[error("leadership was lost before the change was known to be committed")]
+    #[error(
+        "leadership was lost before the change was known to be committed: it may or may not have been applied"
+    )]
     LeadershipLost,
     /// Leadership is being handed over. Nothing was proposed.
     #[error("leadership is being transferred to another manager")]
@@ -25,8 +27,7 @@ pub enum CommitError {
     /// unknown.
     #[error("the disk of this manager is full, it is read-only until space is freed: {0}")]
     ReadOnly(String),
-    /// This manager's disk does not respond, so it takes no part in the quorum. Whether writes in
-    /// flight take effect is unknown.
+    /// This manager's disk does not respond, so it takes no part in the quorum. Nothing was proposed.
     #[error(
         "the disk of this manager is not responding, it does not participate in the quorum until it recovers"
     )]

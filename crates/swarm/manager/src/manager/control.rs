@@ -22,6 +22,9 @@ const MAX_TRIES: usize = 6;
 /// The pause after the first try. It doubles, so that the tries outlast an election timeout.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
+/// How long requests keep waiting after the first one has found no leader.
+const STALL_TOLERANCE: Duration = Duration::from_secs(10);
+
 /// The control API, wherever the leader is.
 pub struct ForwardingControl {
     here: ControlServer,
@@ -88,13 +91,16 @@ fn was_not_taken(status: &Status) -> bool {
             && (is(CommitError::NotLeader) || is(CommitError::Transferring))
 }
 
-/// A read is also repeated after its connection broke. A status that the leader has sent has no source.
-fn can_be_repeated(method: &str, status: &Status) -> bool {
-    was_not_taken(status) || is_read(method) && std::error::Error::source(status).is_some()
+/// Whether the request may have had an effect. A status that the leader has sent has no source.
+fn is_outcome_unknown(status: &Status) -> bool {
+    let is = |error: CommitError| status.message().contains(&error.to_string());
+    !was_not_taken(status)
+        && (std::error::Error::source(status).is_some()
+            || status.message().starts_with("leadership was lost")
+            || is(CommitError::Stopped))
 }
 
-/// The error for a request that a leader did not answer before another manager was elected. Reads are
-/// retried. For a write it is unknown whether it took effect.
+/// The error for a request that a leader did not answer before another manager was elected.
 fn unanswered(method: &str) -> Status {
     let error = if is_read(method) {
         CommitError::NotLeader
@@ -110,7 +116,24 @@ type Answer<R> = Result<Response<R>, Status>;
 type AnswerHere<M, R> = for<'a> fn(&'a ControlServer, Request<M>) -> BoxFuture<'a, Answer<R>>;
 
 impl ForwardingControl {
+    /// Waits longer for a leader than other callers: dockerd's managers would still have theirs.
+    async fn leader(&self, method: &str, failed: bool) -> Result<Leader, Status> {
+        loop {
+            let found = self.quorum.leader(failed).await;
+            let is_recent = self
+                .quorum
+                .leaderless_for()
+                .is_some_and(|it| it < STALL_TOLERANCE);
+            if found.is_ok() || !is_recent || is_answered_here(method, &self.quorum) {
+                return found;
+            }
+        }
+    }
+
     /// Sends a call to the leader, whether that is this manager or another.
+    ///
+    /// A write with an unknown outcome is repeated too. It cannot take effect twice, because it names a version, a
+    /// unique name or an id. If it then fails, the first try may be the cause.
     fn forward<'a, M, R>(
         &'a self,
         method: &'static str,
@@ -124,12 +147,14 @@ impl ForwardingControl {
         Box::pin(async move {
             let _timer = Timer(&self.counters, Instant::now());
             let (mut failed, mut pause) = (false, RETRY_PAUSE);
+            let mut may_be_applied = false;
             for tries_left in (0..MAX_TRIES).rev() {
-                let leader = match self.quorum.leader(failed).await {
+                let leader = match self.leader(method, failed).await {
                     Ok(found) => found,
                     Err(_) if is_answered_here(method, &self.quorum) => {
                         return answer_here(&self.here, Request::new(message)).await;
                     }
+                    Err(_) if may_be_applied => return Err(unanswered(method)),
                     Err(status) => return Err(status),
                 };
                 let request = Request::new(message.clone());
@@ -142,12 +167,15 @@ impl ForwardingControl {
                         }
                     }
                 };
+                let is_unknown = answer.as_ref().is_err_and(is_outcome_unknown);
+                may_be_applied |= is_unknown && !is_read(method);
                 match answer {
-                    Err(status) if tries_left > 0 && can_be_repeated(method, &status) => {
+                    Err(status) if tries_left > 0 && (is_unknown || was_not_taken(&status)) => {
                         failed = true;
                         tokio::time::sleep(pause).await;
                         pause *= 2;
                     }
+                    Err(_) if may_be_applied => return Err(unanswered(method)),
                     Err(status) if was_not_taken(&status) => {
                         return Err(self.name_disk_trouble(status));
                     }

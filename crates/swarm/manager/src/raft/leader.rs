@@ -32,7 +32,7 @@ impl LeaderLink for Quorum {
             self.set_leaderless(false);
             return Ok(Leader::Local);
         }
-        let timeout = if self.is_leaderless() {
+        let timeout = if self.leaderless_for().is_some() {
             REPEATED_WAIT_TIMEOUT
         } else {
             LEADER_WAIT_TIMEOUT

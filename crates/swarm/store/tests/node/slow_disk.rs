@@ -156,7 +156,10 @@ async fn a_leader_whose_disk_hangs_is_replaced_and_comes_back() {
     // The followers had the write before this member's disk did. So it may be committed, and this
     // member cannot know.
     let answer = hanging.await.unwrap();
-    assert_eq!(answer, Err(UpdateError::Commit(CommitError::Hanging)));
+    assert_eq!(
+        answer,
+        Err(UpdateError::Commit(CommitError::LeadershipLost))
+    );
     until(node, |status| status.health == Health::Running).await;
     has(store, "meanwhile").await;
     for (_, node, _) in &members {

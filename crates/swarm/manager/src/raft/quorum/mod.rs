@@ -3,7 +3,6 @@
 mod admission;
 mod clones;
 
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -74,8 +73,8 @@ struct Inner {
     /// Held while a manager joins, so that two requests of one node do not create two members.
     admission: tokio::sync::Mutex<()>,
     leader_channel: Mutex<Option<(u64, String, Channel)>>,
-    /// Whether the last request that needed a leader found none.
-    leaderless: AtomicBool,
+    /// Since when the requests that needed a leader have found none.
+    leaderless_since: Mutex<Option<tokio::time::Instant>>,
     /// Tasks that end with the member.
     tasks: Mutex<Vec<AbortHandle>>,
     /// Ends the streams of messages from the other members.
@@ -94,7 +93,7 @@ impl Quorum {
             begun: OnceLock::new(),
             admission: tokio::sync::Mutex::new(()),
             leader_channel: Mutex::new(None),
-            leaderless: AtomicBool::new(false),
+            leaderless_since: Mutex::default(),
             tasks: Mutex::default(),
             stopping: CancellationToken::new(),
         };
@@ -201,12 +200,13 @@ impl Quorum {
         self.inner.leader_channel.lock()
     }
 
-    pub(super) fn is_leaderless(&self) -> bool {
-        self.inner.leaderless.load(Ordering::Relaxed)
+    pub(crate) fn leaderless_for(&self) -> Option<Duration> {
+        self.inner.leaderless_since.lock().map(|it| it.elapsed())
     }
 
     pub(super) fn set_leaderless(&self, is: bool) {
-        self.inner.leaderless.store(is, Ordering::Relaxed);
+        let mut since = self.inner.leaderless_since.lock();
+        *since = is.then(|| since.unwrap_or_else(tokio::time::Instant::now));
     }
 
     /// Records the address that a member sends from. If the member does not accept messages at its
