@@ -62,11 +62,13 @@ impl Session {
         runtime: &Handle,
         description: NodeDescription,
         last_id: &str,
+        running_tasks: Vec<String>,
     ) -> Result<(Self, SessionMessage), SessionError> {
         let start = async {
             let request = SessionRequest {
                 description: Some(description.clone()),
                 session_id: last_id.to_owned(),
+                running_tasks,
             };
             let mut client =
                 DispatcherClient::new(channel.clone()).max_decoding_message_size(usize::MAX);

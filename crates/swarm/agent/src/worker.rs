@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use skep_objects::swarmkit::assignment::Item;
 use skep_objects::swarmkit::assignment_change::AssignmentAction;
@@ -16,6 +17,9 @@ use crate::dependencies::Dependencies;
 use crate::disk::SavedState;
 use crate::executor::{Controller, Executor};
 use crate::task::{NodeContext, Origin, TaskHandle};
+
+/// How long a busy engine may delay a new session.
+const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The tasks of a node.
 pub(crate) struct Worker {
@@ -162,6 +166,26 @@ impl Worker {
             .values()
             .map(|h| (Arc::clone(&h.task), h.controller()))
             .collect()
+    }
+
+    /// The ids of the tasks that are to run, and whose containers are known to run.
+    pub(crate) async fn running_tasks(&self) -> Vec<String> {
+        let mut running = Vec::new();
+        let _ = tokio::time::timeout(STATUS_TIMEOUT, async {
+            for (task, controller) in self.tasks().await {
+                if task.wanted_state() == TaskState::Running
+                    && controller
+                        .status()
+                        .await
+                        .container
+                        .is_some_and(|it| it.pid != 0)
+                {
+                    running.push(task.id.clone());
+                }
+            }
+        })
+        .await;
+        running
     }
 
     /// Signals changes of the set of tasks.

@@ -110,7 +110,7 @@ pub mod parts {
     pub use crate::control::{ControlServer, Member, Members};
     pub use crate::dispatcher::assignment_set::AssignmentSet;
     pub use crate::loops::Stages;
-    pub use crate::orchestrator::{Orchestrator, rebalance, service, slot};
+    pub use crate::orchestrator::{Orchestrator, rebalance, returned_nodes, service, slot};
     pub use crate::oversized::OversizedObjects;
     pub use crate::pass::{CAPACITY, Pass, Stage};
     pub use crate::raft::{

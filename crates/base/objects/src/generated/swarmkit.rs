@@ -3351,6 +3351,9 @@ pub struct SessionRequest {
     pub description: ::core::option::Option<NodeDescription>,
     #[prost(string, tag = "2")]
     pub session_id: ::prost::alloc::string::String,
+    /// skep's own: the tasks whose containers run, and that the node has not been told to stop.
+    #[prost(string, repeated, tag = "1000")]
+    pub running_tasks: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SessionMessage {

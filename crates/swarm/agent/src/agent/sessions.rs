@@ -97,7 +97,8 @@ impl Sessions {
             LastDial::Remote(addr) => Some(addr.clone()),
             LastDial::NoManager | LastDial::Local => None,
         };
-        let opened = Session::open(channel, &runtime, self.describe().await, last_id).await;
+        let (description, running) = tokio::join!(self.describe(), self.worker.running_tasks());
+        let opened = Session::open(channel, &runtime, description, last_id, running).await;
         let (session, first) = match opened {
             Ok(opened) => opened,
             Err(error) => {

@@ -285,7 +285,7 @@ fn expand(service: &Service, number: u64, source: &str) -> Option<String> {
     context.expand(source).ok()
 }
 
-fn parse_lost_after(value: &str) -> Option<Duration> {
+pub fn parse_lost_after(value: &str) -> Option<Duration> {
     go_duration::parse_length(value).or((value == NEVER).then_some(Duration::MAX))
 }
 

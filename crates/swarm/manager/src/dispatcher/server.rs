@@ -28,6 +28,7 @@ use super::{
     statuses,
 };
 use crate::{leader_part::LeaderPart, volumes::reports};
+use crate::{node_change::is_down, orchestrator::returned_nodes::keep_tasks};
 
 /// The service. It forwards to the dispatcher while this manager leads.
 #[derive(Debug, Clone)]
@@ -60,6 +61,7 @@ impl Dispatcher {
         caller: &Caller,
         description: Option<NodeDescription>,
         offered: &str,
+        running_tasks: &[String],
     ) -> Result<Session, Status> {
         let begun = Instant::now();
         let node = &caller.node_id;
@@ -81,14 +83,27 @@ impl Dispatcher {
             caller.forwarded_by.as_ref().is_some_and(|by| by != node),
         );
         self.rearm.notify_one();
-        let result = self
-            .store
-            .update(|tx| mark_ready(tx, node, address, description))
-            .await;
-        match result {
-            Ok(()) => {}
-            Err(UpdateError::Refused(error)) => return Err(Status::not_found(error.to_string())),
-            Err(UpdateError::Commit(error)) => return Err(Status::aborted(error.to_string())),
+        let write = self.store.update(|tx| {
+            let was_down = tx.node(node).is_some_and(|it| is_down(it));
+            mark_ready(tx, node, address, description)?;
+            keep_tasks(tx, node, if was_down { running_tasks } else { &[] })
+        });
+        let stored = async {
+            write.await.map_err(|error| match error {
+                UpdateError::Refused(error) => Status::not_found(error.to_string()),
+                UpdateError::Commit(error) => Status::aborted(error.to_string()),
+            })?;
+            // The node's first assignments must not be older than this write.
+            let mut seen = self.router.follow_node(node);
+            let _ = seen
+                .wait_for(|it| !it.as_deref().is_some_and(is_down))
+                .await;
+            Ok::<_, Status>(())
+        };
+        tokio::select! {
+            biased;
+            result = stored => result?,
+            ended = self.keep_alive(node, &session.id) => return Err(ended),
         }
         let duration = begun.elapsed();
         session
@@ -106,6 +121,16 @@ impl Dispatcher {
             self.tasks.spawn(ended.run_until_cancelled_owned(watch));
         }
         Ok(session)
+    }
+
+    /// Counts a node as alive that cannot send heartbeats yet, because a slow disk delays its registration.
+    async fn keep_alive(&self, node: &str, session: &str) -> Status {
+        loop {
+            match self.beat(node, session) {
+                Ok(period) => tokio::time::sleep(period).await,
+                Err(ended) => return ended,
+            }
+        }
     }
 
     /// Records a heartbeat. Returns when the next one is due.
@@ -170,7 +195,12 @@ impl dispatcher_server::Dispatcher for DispatcherServer {
         let caller = caller_of(&request)?;
         let request = request.into_inner();
         let session = dispatcher
-            .register(&caller, request.description, &request.session_id)
+            .register(
+                &caller,
+                request.description,
+                &request.session_id,
+                &request.running_tasks,
+            )
             .await?;
         Ok(Response::new(Box::pin(session_stream(
             dispatcher,

@@ -1,22 +1,29 @@
 //! How long a node that is down keeps its tasks.
 //!
-//! A task that was told to stop cannot be taken back when its node returns. So it is not stopped while a
-//! replacement would be useless, or would start without the task's data.
+//! A task is not stopped while a replacement would be useless, would start without the task's data, or would run beside
+//! it after a stall although that is not safe.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use skep_objects::LOST_AFTER_LABEL;
 use skep_objects::swarmkit::node_spec::Availability;
-use skep_objects::swarmkit::{Node, Service, Task, TaskState};
+use skep_objects::swarmkit::{Mount, Node, Service, Task, TaskState, mount};
 use skep_store::View;
 
 use super::room::has_room;
 use super::scheduled::is_scheduled;
 use super::service::{self, Mode};
+use super::{restart, slot};
 use crate::clock::Moment;
-use crate::data_location::slot::{DataSlot, lost_after};
+use crate::data_location::slot::{DataSlot, lost_after, parse_lost_after};
+use crate::named::labels;
 use crate::scheduler::{cluster_mounts, requirements};
 
+/// How long a node may be down and only have stalled. dockerd marks a node as down after about this time.
+pub const STALL_TOLERANCE: Duration = Duration::from_secs(15);
+/// The rest of a replicated volume's lease when its node is marked as down. No other node could write sooner.
+const LEASE_REMAINDER: Duration = Duration::from_secs(3);
 /// Stands for `never` in timers.
 const MAX_STAY: Duration = Duration::from_secs(24 * 60 * 60);
 /// How often other nodes are checked for room, which depends on all their tasks.
@@ -36,18 +43,22 @@ pub enum Stay {
 /// None if the task's node is not down, or if the task is to be replaced now.
 pub fn stay(service: &Service, task: &Task, view: &View, now: Moment) -> Option<Stay> {
     let node = view.node(&task.node_id)?;
-    let is_kept = service::is_down(node)
-        && service::availability(node) != Availability::Drain
-        // These volumes leave a node that is down by themselves.
-        && cluster_mounts(task, view).is_empty();
-    if !is_kept {
+    if !service::is_down(node) || service::availability(node) == Availability::Drain {
         return None;
     }
     let since = node.meta.as_ref().and_then(|meta| meta.updated_at.as_ref());
     let waited = since.map_or(Duration::ZERO, |since| now.since(since));
+    // These volumes leave a node that is down by themselves.
+    if let Some(limit) = cluster_mounts(task, view).iter().map(volume_wait).min() {
+        return (waited < limit && !task.has_stopped()).then(|| Stay::For(limit - waited));
+    }
     let data = DataSlot::of_task(view, task);
     let would_start_empty = data.is_some_and(|it| it.uses.iter().any(|it| it.is_created));
-    let limit = lost_after(view, service, would_start_empty || is_scheduled(task, view));
+    let mut limit = lost_after(view, service, would_start_empty || is_scheduled(task, view));
+    let own_limit = labels(service).and_then(|it| parse_lost_after(it.get(LOST_AFTER_LABEL)?));
+    if own_limit.is_none() && !can_run_twice(service, task, view) {
+        limit = limit.max(STALL_TOLERANCE);
+    }
     let left = limit.saturating_sub(waited).min(MAX_STAY);
     // It may have started, whatever its last status says. No other node can take it without running it twice.
     if is_scheduled(task, view) && !task.has_stopped() {
@@ -69,6 +80,28 @@ pub fn stay(service: &Service, task: &Task, view: &View, now: Moment) -> Option<
         Duration::ZERO => stay_for_lack_of_nodes(task, view),
         left => Some(Stay::For(left)),
     }
+}
+
+fn volume_wait(mount: &Mount) -> Duration {
+    match mount.r#type() {
+        mount::Type::Cluster => STALL_TOLERANCE,
+        _ => LEASE_REMAINDER,
+    }
+}
+
+/// Whether a replacement would start, and may run beside the task: it is no job, and writes to no storage that both could reach.
+pub fn can_run_twice(service: &Service, task: &Task, view: &View) -> bool {
+    let mode = Mode::of(service);
+    let container = task.spec.as_ref().and_then(|it| it.container_spec());
+    let writes_volume = container
+        .iter()
+        .flat_map(|it| &it.mounts)
+        .any(|it| it.r#type() == mount::Type::Volume && !it.readonly && !it.source.is_empty());
+    matches!(mode, Mode::Replicated { .. })
+        && !writes_volume
+        && cluster_mounts(task, view).is_empty()
+        && DataSlot::of_task(view, task).is_none()
+        && restart::is_due(task, &slot::slot_of(view, task, mode), mode)
 }
 
 fn stay_for_lack_of_nodes(task: &Task, view: &View) -> Option<Stay> {

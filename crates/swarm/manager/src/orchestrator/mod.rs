@@ -28,6 +28,7 @@ pub mod rebalance;
 mod replacements;
 mod replicated;
 pub mod restart;
+pub mod returned_nodes;
 mod room;
 pub mod scheduled;
 pub mod service;
@@ -43,6 +44,7 @@ use skep_objects::swarmkit::{Service, Task, TaskState};
 use skep_store::records::Record as _;
 use skep_store::{Event, Object, StoreObject as _, TxError, View};
 
+pub use self::down_nodes::STALL_TOLERANCE;
 use self::drain::Drains;
 pub use self::enforcer::ConstraintEnforcer;
 pub use self::hold::Hold;

@@ -214,7 +214,7 @@ pub fn stop(pass: &mut Pass<'_>, task: &str) -> Result<(), TxError> {
     raise_desired_state(pass, task, TaskState::Shutdown)
 }
 
-/// Raises a task's desired state. It never falls.
+/// Raises a task's desired state.
 pub fn raise_desired_state(
     pass: &mut Pass<'_>,
     task: &str,

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use skep_manager::parts::returned_nodes::keep_tasks;
 use skep_objects::LOST_AFTER_LABEL;
 use skep_objects::swarmkit::node_spec::Availability;
 use skep_objects::swarmkit::node_status::State::{Down, Ready};
@@ -80,15 +81,15 @@ fn check_moves_after(mut sim: Sim, time: Duration) {
 }
 
 #[test]
-fn a_task_without_local_data_moves_at_once() {
+fn a_task_without_local_data_moves_at_once_if_it_can_run_twice() {
     let nfs = Driver {
         name: "local".into(),
         options: [("type".into(), "nfs".into())].into(),
     };
     check_moves_after(Sim::with_web(1, |_| ()), Duration::ZERO);
-    for (source, driver) in [("", Driver::default()), ("data", nfs)] {
+    for (source, driver, seconds) in [("", Driver::default(), 0), ("data", nfs, 15)] {
         let sim = Sim::with_web(1, |spec| mount_volume(spec, source, driver));
-        check_moves_after(sim, Duration::ZERO);
+        check_moves_after(sim, seconds * SECOND);
     }
 }
 
@@ -217,4 +218,32 @@ fn a_task_in_its_restart_delay_waits_for_the_node_with_its_volume() {
         assert_eq!(sim.count_running("web"), 1);
         assert_eq!(sim.running("web").contains_key(&home), returns_home);
     }
+}
+
+/// Whether the old task stays when its node returns after this, and reports it as running.
+fn is_kept_after(meanwhile: impl FnOnce(&mut Sim, &str)) -> bool {
+    let mut sim = Sim::with_web(1, |_| ());
+    let before = sim.live_ids("web");
+    let node = cut(&mut sim);
+    sim.settle();
+    assert_ne!(sim.live_ids("web"), before);
+    meanwhile(&mut sim, &node);
+    sim.set_node_state(&node, Ready);
+    sim.write(|tx| keep_tasks(tx, &node, &Vec::from_iter(before.clone())));
+    sim.advance(MINUTE);
+    assert_eq!((sim.live("web").len(), sim.count_running("web")), (1, 1));
+    sim.live_ids("web") == before
+}
+
+#[test]
+fn a_node_that_returns_from_a_stall_keeps_the_tasks_that_may_still_run_there() {
+    assert!(is_kept_after(|sim, _| sim.advance(10 * SECOND)));
+    assert!(is_kept_after(|sim, _| sim.change_leader()));
+    assert!(!is_kept_after(|sim, _| sim.advance(MINUTE)));
+    assert!(!is_kept_after(
+        |sim, node| sim.set_availability(node, Availability::Drain)
+    ));
+    assert!(!is_kept_after(|sim, _| {
+        sim.update_service("web", |spec| crate::loops::sim::set_image(spec, "nginx:2"));
+    }));
 }

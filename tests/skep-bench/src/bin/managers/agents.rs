@@ -154,6 +154,7 @@ async fn connect(
         ..NodeDescription::default()
     });
     let request = SessionRequest {
+        running_tasks: Vec::new(),
         description,
         session_id: String::new(),
     };

@@ -223,6 +223,7 @@ async fn run_session(
     inbox: mpsc::UnboundedSender<Received>,
 ) -> Result<(), Status> {
     let hello = SessionRequest {
+        running_tasks: Vec::new(),
         description: Some(description(node)),
         session_id: String::new(),
     };

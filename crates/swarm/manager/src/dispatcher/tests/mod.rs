@@ -85,7 +85,7 @@ impl Fixture {
             ..Default::default()
         };
         self.dispatcher
-            .register(&caller(node), Some(description), "")
+            .register(&caller(node), Some(description), "", &[])
             .await
             .unwrap()
     }
@@ -163,14 +163,19 @@ async fn a_node_is_ready_with_its_address_once_it_has_a_session() {
         version,
         "a return writes nothing new"
     );
-    let unknown = fixture.dispatcher.register(&caller("x"), None, "").await;
+    let unknown = fixture
+        .dispatcher
+        .register(&caller("x"), None, "", &[])
+        .await;
     assert_eq!(unknown.unwrap_err().message(), "node not found");
     let description = NodeDescription {
         hostname: "h".repeat(1 << 20),
         ..Default::default()
     };
     let caller = caller("n1");
-    let large = fixture.dispatcher.register(&caller, Some(description), "");
+    let large = fixture
+        .dispatcher
+        .register(&caller, Some(description), "", &[]);
     assert_eq!(
         large.await.unwrap_err().code(),
         tonic::Code::InvalidArgument
@@ -259,7 +264,7 @@ async fn a_node_behind_a_hung_follower_has_time_to_reach_another_manager() {
         let begun = Instant::now();
         let session = fixture
             .dispatcher
-            .register(&forwarded, None, "")
+            .register(&forwarded, None, "", &[])
             .await
             .unwrap();
         tokio::time::sleep(Duration::from_secs(1)).await;
@@ -284,7 +289,7 @@ async fn only_a_node_whose_host_answers_probes_sends_fewer_heartbeats() {
         fixture.hosts.are_there.store(answers, Ordering::Relaxed);
         let session = fixture
             .dispatcher
-            .register(&caller("n1"), None, "")
+            .register(&caller("n1"), None, "", &[])
             .await
             .unwrap();
         tokio::time::sleep(Duration::from_millis(100)).await;

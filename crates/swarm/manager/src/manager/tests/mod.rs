@@ -170,6 +170,7 @@ async fn a_worker_joins_is_given_a_task_and_reports_it_running() {
             ..Default::default()
         };
         let request = SessionRequest {
+            running_tasks: Vec::new(),
             description: Some(description),
             session_id: String::new(),
         };

@@ -34,6 +34,7 @@ impl Worker {
         let addr = fixture.manager.listen_addr().to_string();
         let channel = skep_rpc::connect(&addr, &identity).await.unwrap();
         let request = SessionRequest {
+            running_tasks: Vec::new(),
             description: Some(NodeDescription::default()),
             session_id: String::new(),
         };
