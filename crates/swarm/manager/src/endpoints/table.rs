@@ -45,8 +45,13 @@ pub fn is_leaving(task: &Task) -> bool {
     task.wanted_state() > TaskState::Complete
 }
 
-/// The task's endpoint on a network. None if the task cannot be reached.
-pub fn task_endpoint(view: &View, task: &Task, network: &str) -> Option<TaskEndpoint> {
+/// The task's endpoint on a network. None if the task cannot be reached. `is_last` keeps it in rotation on a node that is down.
+pub fn task_endpoint(
+    view: &View,
+    task: &Task,
+    network: &str,
+    is_last: bool,
+) -> Option<TaskEndpoint> {
     if !is_present(task) {
         return None;
     }
@@ -64,7 +69,7 @@ pub fn task_endpoint(view: &View, task: &Task, network: &str) -> Option<TaskEndp
             .is_some_and(|status| status.state() != node_status::State::Down)
     });
     let is_dockerd = node.is_some_and(|node| is_dockerd(node));
-    let serves = up && task.observed_state() == TaskState::Running && !is_leaving(task);
+    let serves = is_last || up && task.observed_state() == TaskState::Running && !is_leaving(task);
     // dockerd uses its own encryption, which not every kernel supports.
     let needs_ipsec = is_dockerd && view.network(network).is_some_and(is_encrypted);
     // dockerd's containers have only an IPv4 address on the mesh, and do not learn the IPv6 addresses of others.
@@ -82,7 +87,7 @@ pub fn task_endpoint(view: &View, task: &Task, network: &str) -> Option<TaskEndp
             .collect(),
         node_addr: node.map(|node| data_path_address(node)).unwrap_or_default(),
         aliases,
-        node_lost: !up,
+        node_lost: !up && !is_last,
         is_dockerd,
         exposed_port: exposed_port(task),
         in_rotation: serves && !needs_ipsec,

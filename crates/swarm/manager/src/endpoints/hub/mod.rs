@@ -7,6 +7,7 @@
 
 mod batching;
 mod drains;
+mod last_tasks;
 mod nodes;
 mod services;
 mod stream;
@@ -14,9 +15,13 @@ mod tasks;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 
-use skep_objects::{skep_v1::EndpointsMessage, swarmkit::Network};
+use skep_objects::{
+    skep_v1::EndpointsMessage,
+    swarmkit::{Network, Task},
+};
 use skep_store::{Commit, Event, Object, View};
 use tokio::time::Instant;
 
@@ -51,6 +56,9 @@ pub struct Hub {
     drains: Drains,
     /// Tasks that their nodes are about to stop.
     withdrawn: BTreeSet<String>,
+    /// By service: the tasks that stay in rotation although their node is down, and until when.
+    last_tasks: BTreeMap<String, BTreeMap<String, Instant>>,
+    last_task_limits: VecDeque<(Instant, Arc<Task>)>,
     /// Addresses of the nodes that run dockerd.
     dockerds: BTreeMap<String, String>,
 }
@@ -98,6 +106,7 @@ impl Hub {
                     old: Object::Node(old),
                     new: Object::Node(new),
                 } => {
+                    self.find_last_tasks(old, new, now);
                     self.change_node(old, new);
                 }
                 Event::Removed(Object::Node(node)) => self.drop_node(node),
@@ -208,12 +217,14 @@ impl Hub {
             .next_limit()
             .into_iter()
             .chain(self.batch_due)
+            .chain(self.last_task_limits.front().map(|it| it.0))
             .min()
     }
 
     /// Stops waiting for the nodes of tasks that have reached their limit, and releases a batch that is due.
     pub fn expire(&mut self, now: Instant) {
         self.release_batch(now);
+        self.expire_last_tasks(now);
         let expired = self.drains.expired(now);
         expired.iter().for_each(|task| self.finish_drain(task));
     }

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use skep_objects::{DATA_PATH_LABEL, swarmkit::Node};
+use skep_objects::{
+    DATA_PATH_LABEL,
+    swarmkit::{Node, Task},
+};
 
 use super::{
     Hub,
@@ -99,16 +102,19 @@ impl Hub {
     fn refresh_tasks_of(&mut self, node: &str) {
         let view = self.view.clone();
         for task in view.tasks_by_node(node) {
-            for network in task_networks(task) {
-                let endpoint = self.endpoint_of(&view, task, network);
-                let Some(table) = self.tables.get_mut(network) else {
-                    continue;
-                };
-                let Some(endpoint) = endpoint else { continue };
-                if table.tasks.get(&task.id) != Some(&endpoint) {
-                    table.tasks.insert(task.id.clone(), endpoint);
-                    self.tell(network, Change::Task(&task.id));
-                }
+            self.check_last_tasks(task);
+            self.refresh_task(task);
+        }
+    }
+
+    pub(super) fn refresh_task(&mut self, task: &Task) {
+        for network in task_networks(task) {
+            let endpoint = self.endpoint_of(&self.view, task, network);
+            if let (Some(table), Some(endpoint)) = (self.tables.get_mut(network), endpoint)
+                && table.tasks.get(&task.id) != Some(&endpoint)
+            {
+                table.tasks.insert(task.id.clone(), endpoint);
+                self.tell(network, Change::Task(&task.id));
             }
         }
     }

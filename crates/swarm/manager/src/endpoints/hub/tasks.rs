@@ -18,6 +18,7 @@ impl Hub {
     pub(super) fn set_task(&mut self, task: &Task, now: Instant) {
         self.list_task(task, now);
         self.watch_drain(task, now);
+        self.check_last_tasks(task);
     }
 
     /// Adds the task to the tables of its networks.
@@ -56,6 +57,7 @@ impl Hub {
             }
             self.set_need(&task.node_id, network, &task.id, false);
         }
+        self.check_last_tasks(task);
         self.forget_drain(task);
     }
 
@@ -65,7 +67,7 @@ impl Hub {
         task: &Task,
         network: &str,
     ) -> Option<TaskEndpoint> {
-        let mut endpoint = task_endpoint(view, task, network)?;
+        let mut endpoint = task_endpoint(view, task, network, self.is_last(task))?;
         endpoint.in_rotation &= !self.withdrawn.contains(&task.id);
         Some(endpoint)
     }

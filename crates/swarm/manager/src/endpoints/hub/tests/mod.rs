@@ -139,3 +139,35 @@ async fn containers_of_a_dockerd_get_traffic_unless_their_network_is_encrypted()
     fixture.hub.acknowledge(one, 2);
     fixture.said(&[(one, "a: +t1* b: +t2* in: +n2 no dockerd")]);
 }
+
+/// `t1` is being replaced by `t2`, and is still in rotation.
+async fn with_last_task_on_a_down_node() -> (Fixture, super::StreamId) {
+    let mut fixture = Fixture::new().await;
+    fixture.task("t1", "n1", &["a"], RUNNING).await;
+    fixture.task("t2", "n2", &["a"], TaskState::Starting).await;
+    for id in ["t1", "t2"] {
+        fixture
+            .put(|tx| tx.edit_task(id, |it| it.service_id = "web".into()))
+            .await;
+    }
+    let two = fixture.hub.open("n2");
+    fixture.settle();
+    fixture
+        .put(|tx| crate::dispatcher::liveness::mark_down(tx, "n1"))
+        .await;
+    fixture.want("t1", TaskState::Shutdown).await;
+    fixture.said(&[]);
+    (fixture, two)
+}
+
+#[tokio::test]
+async fn the_last_task_leaves_the_rotation_when_another_serves_or_its_time_is_over() {
+    let (mut fixture, two) = with_last_task_on_a_down_node().await;
+    fixture.observe("t2", RUNNING).await;
+    fixture.said(&[(two, "a: +t1 +t2*")]);
+    let (mut fixture, two) = with_last_task_on_a_down_node().await;
+    fixture
+        .hub
+        .expire(fixture.now + crate::orchestrator::STALL_TOLERANCE);
+    fixture.said(&[(two, "a: +t1")]);
+}
