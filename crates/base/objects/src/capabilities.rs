@@ -23,11 +23,13 @@ pub enum Capability {
     Releases,
     /// The `skep.http.*` labels that restrict access to a route.
     RouteProtections,
+    /// Time limits and pauses of schedules.
+    ScheduleLimits,
     /// The routes below `/system/upgrade`.
     Upgrade,
 }
 
-const NAMES: [(Capability, &str); 8] = [
+const NAMES: [(Capability, &str); 9] = [
     (Capability::AddedSubnets, "added-subnets"),
     (Capability::BoundPorts, "bound-ports"),
     (Capability::Compose, "compose"),
@@ -35,6 +37,7 @@ const NAMES: [(Capability, &str); 8] = [
     (Capability::Operations, "operations"),
     (Capability::Releases, "releases"),
     (Capability::RouteProtections, "route-protections"),
+    (Capability::ScheduleLimits, "schedule-limits"),
     (Capability::Upgrade, "upgrade"),
 ];
 
@@ -65,7 +68,11 @@ impl Capability {
             Self::Operations | Self::Upgrade => labels.contains_key(OPERATIONS_LABEL),
             // 0f2f22c3 was the first to report this version of Docker.
             Self::RouteProtections => labels.contains_key(DATA_PATH_LABEL) && major() >= Some(29),
-            Self::BoundPorts | Self::Compose | Self::LocalData | Self::Releases => false,
+            Self::BoundPorts
+            | Self::Compose
+            | Self::LocalData
+            | Self::Releases
+            | Self::ScheduleLimits => false,
         }
     }
 }

@@ -63,6 +63,8 @@ pub struct ServiceRuns {
     pub time_zone: String,
     pub overlap: String,
     pub next_run: Option<i64>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub paused: bool,
     /// The newest first.
     pub runs: Vec<Run>,
 }

@@ -4,17 +4,23 @@
  */
 
 import { recentGet } from "./cache.js";
+import { attempt } from "./dialog.js";
 import { h } from "./dom.js";
 import { dateText, durationText } from "./format.js";
+import { SCHEDULE_PAUSED_LABEL } from "./label-table.js";
+import { updateService } from "./service-actions.js";
 import { table } from "./table.js";
-import { badge, card, emptyMessage, facts } from "./ui.js";
+import { badge, card, emptyMessage, facts, operatorButton } from "./ui.js";
 
 /**
  * Times are seconds since 1970.
  * @typedef {{ Trigger: string, Result: string, Due: number, Started: number | null, Finished: number | null,
  *   Message: string }} Run
  */
-/** @typedef {{ Schedule: string, TimeZone: string, Overlap: string, NextRun: number | null, Runs: Run[] }} Runs */
+/**
+ * @typedef {{ Schedule: string, TimeZone: string, Overlap: string, NextRun: number | null, Paused?: boolean,
+ *   Runs: Run[] }} Runs
+ */
 
 /** No event reports a skipped tick, or the end of a run. */
 const POLL_SECONDS = 3;
@@ -29,6 +35,16 @@ export const hasRuns = (service) =>
 /** @param {Run} run */
 const duration = ({ Started, Finished }) => (Started && Finished ? durationText(Finished - Started) : "");
 
+/** @param {any} service @param {boolean} isPaused */
+function pauseButton(service, isPaused) {
+  const change = (/** @type {any} */ spec) => {
+    if (isPaused) delete spec.Labels[SCHEDULE_PAUSED_LABEL];
+    else spec.Labels[SCHEDULE_PAUSED_LABEL] = "true";
+  };
+  const act = () => attempt(() => updateService(service, change), isPaused ? "Resumed." : "Paused.");
+  return operatorButton(isPaused ? "Resume schedule" : "Pause schedule", act);
+}
+
 /** @param {any} service */
 export function runsTab(service) {
   const { data, placeholder } = recentGet(`/services/${service.ID}/runs`, "", POLL_SECONDS);
@@ -41,8 +57,9 @@ export function runsTab(service) {
       facts([
         ["Schedule", `${found.Schedule} (${found.TimeZone})`],
         ["Overlap", found.Overlap],
-        ["Next run", found.NextRun ? dateText(found.NextRun * 1000) : "none"],
+        ["Next run", found.NextRun ? dateText(found.NextRun * 1000) : found.Paused ? "paused" : "none"],
       ]),
+    found.Schedule && h("p", null, pauseButton(service, Boolean(found.Paused))),
     table({
       name: `runs-${service.ID}`,
       rows: found.Runs,

@@ -18,6 +18,8 @@ pub fn of_a_job_with_a_hook(browser: &Browser, site: &Site) {
     browser.run("location.hash = '#/services/report/runs'", &[]);
     browser.see("@yearly (UTC)");
     browser.see("<b>migrated</b>");
+    browser.click("Pause schedule");
+    browser.see("Resume schedule");
     browser.click("Run now");
     browser.click("Run");
     browser.see("The last scheduled run of report failed");

@@ -1,7 +1,9 @@
 //! Schedules: one run for each tick, overlapping runs, and missed ticks.
 
-use skep_objects::jobs::RunResult::{self, Replaced, Running, Skipped, Succeeded};
-use skep_objects::{SCHEDULE_LABEL, SCHEDULE_OVERLAP_LABEL};
+use skep_objects::jobs::RunResult::{self, Failed, Replaced, Running, Skipped, Succeeded};
+use skep_objects::{
+    SCHEDULE_LABEL, SCHEDULE_OVERLAP_LABEL, SCHEDULE_PAUSED_LABEL, SCHEDULE_TIMEOUT_LABEL,
+};
 
 use crate::swarm::{START, Swarm, job, service, simulate, with_elections};
 
@@ -122,5 +124,28 @@ fn a_run_on_an_unreachable_node_is_not_started_elsewhere() {
         swarm.set_reachable(node, true, true);
         swarm.run_for(2);
         check(swarm, &[(60, Succeeded)], 1);
+    });
+}
+
+#[test]
+fn a_run_fails_at_its_time_limit_and_the_next_one_starts() {
+    with_elections(|swarm| {
+        swarm.create(&job(999, &[EVERY_10S, (SCHEDULE_TIMEOUT_LABEL, "3s")]));
+        swarm.run_for(11);
+        swarm.begin_elections();
+        swarm.run_for(18);
+        check(swarm, &[(10, Failed), (20, Failed)], 2);
+    });
+}
+
+#[test]
+fn a_paused_schedule_runs_nothing_and_makes_up_no_tick() {
+    simulate(None, |swarm| {
+        swarm.create(&job(1, &[EVERY_MINUTE]));
+        swarm.update(&job(1, &[EVERY_MINUTE, (SCHEDULE_PAUSED_LABEL, "true")]));
+        swarm.run_for(70);
+        swarm.update(&job(1, &[EVERY_MINUTE]));
+        swarm.run_for(60);
+        check(swarm, &[(120, Succeeded)], 1);
     });
 }

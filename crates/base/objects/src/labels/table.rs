@@ -89,6 +89,8 @@ table! {
         SCHEDULE_LABEL = "skep.schedule", [Service], zoned_schedule, "", "", "When to start the job or restart the service: a cron expression, `@daily` or `every 10m`";
         SCHEDULE_TIMEZONE_LABEL = "skep.schedule.timezone", [Service], time_zone, "", "", "A time zone such as `Europe/Berlin`. The default is UTC";
         SCHEDULE_OVERLAP_LABEL = "skep.schedule.overlap", [Service], overlap, "", "", "If the previous run has not ended: `skip` (the default), `wait` or `replace`";
+        SCHEDULE_TIMEOUT_LABEL = "skep.schedule.timeout", [Service], timeout, "", "", "How long a run of a job may take, including the pull of the image. By default there is no limit";
+        SCHEDULE_PAUSED_LABEL = "skep.schedule.paused", [Service], boolean, "", "", "`true` starts nothing at ticks";
         SCHEDULE_LABELS_LABEL = "skep.schedule.labels", [Swarm], schedule_labels, "schedule-labels", "", "`swarm-cronjob` also runs services by the labels of that tool";
     }
     "Secrets", "secrets.md#secrets-as-environment-variables" {

@@ -7,6 +7,8 @@ use skep_store::records::{Json, Protobuf, Record};
 use skep_store::{Event, Tx, TxError, View};
 
 const MAX_RUNS: usize = 20;
+/// The last failures stay, however many runs have followed.
+const KEPT_FAILURES: usize = 5;
 /// Skipped ticks must not push the runs out of the history.
 const MAX_SKIPPED: usize = 5;
 
@@ -47,7 +49,12 @@ impl History {
             skipped += usize::from(it.result == RunResult::Skipped);
             it.result != RunResult::Skipped || skipped <= MAX_SKIPPED
         });
-        self.0.truncate(MAX_RUNS);
+        let (mut runs, mut failures) = (0, 0);
+        self.0.retain(|it| {
+            runs += 1;
+            failures += usize::from(it.result == RunResult::Failed);
+            runs <= MAX_RUNS || it.result == RunResult::Failed && failures <= KEPT_FAILURES
+        });
     }
 }
 
@@ -62,6 +69,8 @@ pub struct ScheduleState {
     pub current: Option<Run>,
     /// The tasks of the current run have been asked to stop.
     pub is_replacing: bool,
+    /// The same because of the time limit.
+    pub has_timed_out: bool,
     pub history: History,
 }
 

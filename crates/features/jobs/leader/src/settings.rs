@@ -9,7 +9,8 @@ use skep_objects::swarmkit::restart_policy::RestartCondition;
 use skep_objects::swarmkit::service_spec::Mode;
 use skep_objects::{
     PRE_DEPLOY_ENTRYPOINT_LABEL, PRE_DEPLOY_LABEL, PRE_DEPLOY_TIMEOUT_LABEL, SCHEDULE_LABEL,
-    SCHEDULE_OVERLAP_LABEL, SCHEDULE_TIMEZONE_LABEL, go_bool, go_duration, labels,
+    SCHEDULE_OVERLAP_LABEL, SCHEDULE_PAUSED_LABEL, SCHEDULE_TIMEOUT_LABEL, SCHEDULE_TIMEZONE_LABEL,
+    go_bool, go_duration, labels,
 };
 use skep_schedule::ZonedSchedule;
 use skep_store::View;
@@ -34,6 +35,8 @@ pub struct Schedule {
     pub overlap: Overlap,
     /// Whether a tick runs tasks to completion. Otherwise it restarts the service.
     pub is_job: bool,
+    pub is_paused: bool,
+    pub timeout_seconds: Option<i64>,
 }
 
 /// What a tick does while the previous run has not ended.
@@ -126,7 +129,15 @@ impl Schedule {
             is_job |= spec.is_some_and(is_meant_as_job);
         }
         let text = labels.get(name).cloned().unwrap_or_default();
+        let timeout = go_duration::parse_length(value(labels, SCHEDULE_TIMEOUT_LABEL)?);
+        if timeout.is_some() && !is_job {
+            return Err(ControlError::Invalid(format!(
+                "the label {SCHEDULE_TIMEOUT_LABEL} applies only to jobs"
+            )));
+        }
         Ok(Some(Self {
+            is_paused: flag(labels, SCHEDULE_PAUSED_LABEL)? == Some(true),
+            timeout_seconds: timeout.map(|it| it.as_secs().cast_signed()),
             ticks: ZonedSchedule::parse(&text, zone).map_err(|why| invalid(name, &text, &why))?,
             text,
             overlap: overlap.unwrap_or(Overlap::Skip),

@@ -16,6 +16,9 @@ use crate::settings::reads_cronjob_labels;
 use crate::settings::{Schedule, labels_of};
 use crate::tasks::error_of;
 
+/// So many skipped or replaced runs in a row are a problem.
+const MAX_MISSED_RUNS: usize = 3;
+
 /// The schedule of a service, and its last runs and hooks.
 pub fn runs(view: &View, service: &Service) -> Result<ServiceRuns, TxError> {
     let (state, hook) = (
@@ -40,6 +43,7 @@ pub fn runs(view: &View, service: &Service) -> Result<ServiceRuns, TxError> {
             overlap: schedule.overlap.name().to_owned(),
             schedule: schedule.text,
             next_run: state.next,
+            paused: schedule.is_paused,
             runs,
         },
         _ => ServiceRuns {
@@ -94,16 +98,16 @@ pub fn describe(view: &View, service: &mut Service) {
         )
     } else if service.job_status.is_some()
         && service.update_status.is_none()
-        && let Ok(ScheduleState {
-            next: Some(next), ..
-        }) = ScheduleState::load(view, &service.id)
+        && let Ok(state) = ScheduleState::load(view, &service.id)
+        && !state.definition.is_empty()
     {
+        let next = state
+            .next
+            .map(|it| format!("the next run is at {}", unix_time(it, 0)));
+        let next = next.as_deref().unwrap_or("no run is planned");
         (
             UpdateState::Completed,
-            format!(
-                "{SCHEDULED_MESSAGE}: the next run is at {}",
-                unix_time(next, 0)
-            ),
+            format!("{SCHEDULED_MESSAGE}: {next}"),
         )
     } else {
         return;
@@ -161,26 +165,8 @@ pub fn problems(view: &View, service: &Service) -> Vec<Problem> {
             format!("The last scheduled run of {name} failed"),
             &run.message,
         ));
-    } else if let Some(run) = state
-        .history
-        .0
-        .first()
-        .filter(|it| it.result == RunResult::Skipped && it.trigger == Trigger::Schedule)
-    {
-        found.push(problem(
-            Level::Odd,
-            "schedule",
-            format!("A scheduled run of {name} was skipped"),
-            &run.message,
-        ));
-    } else if state
-        .history
-        .0
-        .first()
-        .is_some_and(|it| it.result == RunResult::Replaced)
-    {
-        let text = format!("The last run of {name} did not finish");
-        found.push(problem(Level::Odd, "schedule", text, "it was replaced"));
+    } else if let Some((level, text, why)) = missed_runs(&state, name) {
+        found.push(problem(level, "schedule", text, why));
     }
     let query = labels_of(service.spec.as_ref()).get("swarm.cronjob.query-registry");
     if query.is_some_and(|it| it == "true") && reads_cronjob_labels(view) {
@@ -195,6 +181,34 @@ pub fn problems(view: &View, service: &Service) -> Vec<Problem> {
     found
 }
 
+/// The level, text and cause of the problem if the last ticks had no complete run.
+fn missed_runs<'a>(state: &'a ScheduleState, name: &str) -> Option<(Level, String, &'a str)> {
+    let is_missed = |it: &&Run| {
+        it.result == RunResult::Replaced
+            || it.result == RunResult::Skipped && it.trigger == Trigger::Schedule
+    };
+    let missed: Vec<&Run> = state.history.0.iter().take_while(is_missed).collect();
+    let last = *missed.first()?;
+    let (text, why) = match last.result {
+        RunResult::Replaced => (
+            format!("The last run of {name} did not finish"),
+            "it was replaced",
+        ),
+        _ => (
+            format!("A scheduled run of {name} was skipped"),
+            &*last.message,
+        ),
+    };
+    Some(match missed.len() >= MAX_MISSED_RUNS {
+        true => (
+            Level::Bad,
+            format!("The scheduled runs of {name} are skipped or replaced repeatedly"),
+            why,
+        ),
+        false => (Level::Odd, text, why),
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -207,6 +221,22 @@ mod tests {
         const KIND: &str = HookState::KIND;
         const VERSION: u32 = 2;
         type Encoding = Json;
+    }
+
+    #[test]
+    fn the_third_skipped_tick_in_a_row_is_a_problem() {
+        use RunResult::{Skipped, Succeeded};
+        let mut state = ScheduleState::default();
+        let levels = [Skipped, Skipped, Skipped, Succeeded].map(|result| {
+            state
+                .history
+                .add(Run::new(Trigger::Schedule, 0).finish(result, "", 0));
+            missed_runs(&state, "report").map(|it| it.0)
+        });
+        assert_eq!(
+            levels,
+            [Some(Level::Odd), Some(Level::Odd), Some(Level::Bad), None]
+        );
     }
 
     #[tokio::test]

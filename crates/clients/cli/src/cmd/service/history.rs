@@ -46,7 +46,11 @@ fn print(found: &Value) {
         println!(
             "Overlap:   {}\nNext run:  {}\n",
             text(found, "/Overlap"),
-            time(&found["NextRun"])
+            if found["Paused"] == true {
+                "paused".to_owned()
+            } else {
+                time(&found["NextRun"])
+            }
         );
     }
     let runs = || found["Runs"].as_array().into_iter().flatten();

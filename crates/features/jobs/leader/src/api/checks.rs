@@ -3,7 +3,9 @@
 use skep_api::{ApiError, Call, ChangeKind, Daemon, Result};
 use skep_objects::capabilities::Capability;
 use skep_objects::swarmkit::{NodeRole, ServiceSpec};
-use skep_objects::{PRE_DEPLOY_LABEL, SCHEDULE_LABEL};
+use skep_objects::{
+    PRE_DEPLOY_LABEL, SCHEDULE_LABEL, SCHEDULE_PAUSED_LABEL, SCHEDULE_TIMEOUT_LABEL,
+};
 
 use crate::one_off::{self, Purpose};
 
@@ -44,6 +46,12 @@ pub fn check_service(call: &Call, spec: &ServiceSpec, kind: ChangeKind) -> Resul
         }
         require_support(&call.api, &used)?;
     }
+    if let Some(label) = [SCHEDULE_PAUSED_LABEL, SCHEDULE_TIMEOUT_LABEL]
+        .into_iter()
+        .find(|it| has(it))
+    {
+        require(&call.api, Capability::ScheduleLimits, label)?;
+    }
     if !has(PRE_DEPLOY_LABEL) {
         return Ok(Vec::new());
     }
@@ -58,10 +66,14 @@ pub fn check_service(call: &Call, spec: &ServiceSpec, kind: ChangeKind) -> Resul
 
 /// Any manager may become the leader, and an older one would ignore the feature.
 pub(super) fn require_support(daemon: &Daemon, feature: &str) -> Result<()> {
+    require(daemon, Capability::Operations, feature)
+}
+
+fn require(daemon: &Daemon, capability: Capability, feature: &str) -> Result<()> {
     let view = daemon.swarm.view()?;
     let mut older = view
         .nodes()
-        .filter(|it| it.role() == NodeRole::Manager && !it.supports(Capability::Operations));
+        .filter(|it| it.role() == NodeRole::Manager && !it.supports(capability));
     match older.find_map(|it| it.description.as_ref()) {
         Some(node) => Err(ApiError::invalid(format!(
             "the manager {} does not support {feature}: upgrade it first",

@@ -105,13 +105,7 @@ pub fn advance(tx: &mut Tx, service: &Service, step: &mut Step) -> Result<()> {
         return Ok(state.save(tx, id)?);
     };
     let hook = HookState::load(tx, id)?;
-    if let Some(run) = state.current.clone()
-        && let Some((result, message)) = outcome::of(tx, &service, &run, state.is_replacing, step)
-    {
-        (state.current, state.is_replacing) = (None, false);
-        state.history.add(run.finish(result, &message, now));
-        Hold::set(tx, id, HOLD_REASON, schedule.is_job)?;
-    }
+    follow_run(tx, &service, &schedule, &mut state, step)?;
     let is_busy = state.current.is_some();
     ticks::enqueue_due(&mut state, &schedule, is_busy, now);
 
@@ -160,6 +154,38 @@ pub fn advance(tx: &mut Tx, service: &Service, step: &mut Step) -> Result<()> {
         step.wake_at(next);
     }
     Ok(state.save(tx, id)?)
+}
+
+/// Records the end of the current run, or stops it at its time limit.
+fn follow_run(
+    tx: &mut Tx,
+    service: &Service,
+    schedule: &Schedule,
+    state: &mut ScheduleState,
+    step: &mut Step,
+) -> Result<()> {
+    let Some(run) = state.current.clone() else {
+        return Ok(());
+    };
+    let (id, now) = (&service.id, tx.now().seconds);
+    if let Some((result, message)) = outcome::of(tx, service, &run, state.is_replacing, step) {
+        state.history.add(match state.has_timed_out {
+            true => run.finish(RunResult::Failed, "it exceeded its time limit", now),
+            false => run.finish(result, &message, now),
+        });
+        (state.current, state.is_replacing, state.has_timed_out) = (None, false, false);
+        Hold::set(tx, id, HOLD_REASON, schedule.is_job)?;
+    } else if let Some((started, limit)) = run.started.zip(schedule.timeout_seconds) {
+        let deadline = started.saturating_add(limit);
+        if now < deadline {
+            step.wake_at(deadline);
+        } else {
+            state.has_timed_out = true;
+            Hold::set(tx, id, HOLD_REASON, true)?;
+            tasks::stop_all(tx, id)?;
+        }
+    }
+    Ok(())
 }
 
 fn start(tx: &mut Tx, id: &str, is_job: bool) -> Result<()> {

@@ -11,7 +11,11 @@ const CLOCK_CORRECTION_SECONDS: i64 = 3 * 60 * 60;
 /// Computes the next tick again if the schedule has changed, or the clock was corrected.
 pub fn follow_definition(state: &mut ScheduleState, schedule: &Schedule, now: i64) {
     let definition = format!("{} {}", schedule.ticks.zone_name(), schedule.text);
-    if state.definition != definition || now < state.computed_at - CLOCK_CORRECTION_SECONDS {
+    if schedule.is_paused {
+        // The definition differs afterwards, so no tick is made up.
+        (state.definition, state.next) = ("paused".to_owned(), None);
+        state.waiting.take_if(|it| it.trigger == Trigger::Schedule);
+    } else if state.definition != definition || now < state.computed_at - CLOCK_CORRECTION_SECONDS {
         state.definition = definition;
         (state.next, state.computed_at) = (schedule.ticks.next_after(now, now), now);
     }
@@ -60,6 +64,8 @@ mod tests {
             text,
             overlap: Overlap::Skip,
             is_job: true,
+            is_paused: false,
+            timeout_seconds: None,
         };
         let mut state = ScheduleState::default();
         let look = |now| {
