@@ -35,6 +35,7 @@ pub mod explain;
 pub mod go_bool;
 pub mod go_duration;
 pub mod go_pattern;
+pub mod history;
 pub mod ids;
 pub mod jobs;
 pub mod kernel;

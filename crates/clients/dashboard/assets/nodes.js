@@ -9,6 +9,7 @@ import { containersTable } from "./containers.js";
 import { attempt, copyable, openDialog } from "./dialog.js";
 import { h } from "./dom.js";
 import { byteSize, parseTime, plural } from "./format.js";
+import { nodeHistory } from "./history.js";
 import { imagesTable } from "./images.js";
 import { canReach, enginePath, isActive, isManager, ownNodeId, swarm } from "./live.js";
 import { hostCharts } from "./metrics.js";
@@ -22,6 +23,7 @@ import { tasksTable } from "./tasks.js";
 import {
   adminButton,
   badge,
+  button,
   card,
   emptyMessage,
   facts,
@@ -53,6 +55,7 @@ export function nodesView() {
       { class: "title" },
       h("h1", null, "Nodes"),
       searchField("nodes"),
+      button("History", () => openDialog({ title: "Outages and elections", wide: true, content: nodeHistory })),
       adminButton("Add a node", showJoinCommands, { kind: "main" }),
     ),
     table({

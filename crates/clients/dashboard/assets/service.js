@@ -8,6 +8,7 @@ import { h } from "./dom.js";
 import { lastFailure } from "./failure.js";
 import { problemsOf } from "./problems.js";
 import { imageName, plural } from "./format.js";
+import { failuresTab } from "./history.js";
 import { isActive, swarm, tasksOf } from "./live.js";
 import { sourceOfServices } from "./log-source.js";
 import { logView } from "./logs.js";
@@ -57,6 +58,7 @@ export function serviceView(id, part) {
     logs: () => logView(sourceOfServices([service])),
     load: () => serviceCharts(service) ?? emptyMessage("These nodes do not record metrics."),
     runs: () => runsTab(service),
+    failures: () => failuresTab(service),
     settings: () => settingsTab(service),
     versions: () => versionsTab(service),
   });
@@ -104,6 +106,7 @@ export function serviceView(id, part) {
       ["", "Tasks"],
       ["logs", "Logs"],
       ...(hasRuns(service) ? [RUNS_TAB] : []),
+      ["failures", "Failures"],
       ["load", "Metrics"],
       ["settings", "Settings"],
       ["versions", "Versions"],

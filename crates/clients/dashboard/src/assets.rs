@@ -41,6 +41,7 @@ files!(
     "format.js",
     "graph.js",
     "highlight.js",
+    "history.js",
     "icon.svg",
     "icons.js",
     "images.js",

@@ -16,6 +16,7 @@ use crate::observe::Facts;
 pub const ALL: &[&dyn Feature] = &[
     &skep_local_data_leader::LocalDataFeature,
     &skep_jobs::JobsFeature,
+    &skep_history::HistoryFeature,
     &skep_proxy_leader::ProxyFeature,
     &skep_replication_leader::ReplicationFeature,
     &skep_releases::ReleasesFeature,

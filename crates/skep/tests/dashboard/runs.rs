@@ -25,10 +25,16 @@ pub fn of_a_job_with_a_hook(browser: &Browser, site: &Site) {
     browser.see("The last scheduled run of report failed");
     browser.see("manual");
     browser.screenshot("runs");
+    browser.click("Failures");
+    browser.see(" on host");
     browser.click("Commands");
     browser.see("skep service exec report");
     browser.click("Close");
     manager.docker(&["service", "rm", "report"]).ok();
+    browser.click("Nodes");
+    browser.click("History");
+    browser.see("Outages and elections");
+    browser.click("Close");
     browser.click("Swarm");
 }
 

@@ -3,6 +3,7 @@
 mod access;
 mod contexts;
 mod election;
+mod history;
 mod hooks;
 mod rejections;
 mod releases;

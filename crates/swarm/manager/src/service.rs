@@ -171,6 +171,8 @@ pub struct LeaderServices {
 /// What a service has while this manager leads.
 #[derive(Clone)]
 pub struct Term {
+    /// The leader's node.
+    pub node_id: String,
     pub store: Store,
     /// The control API, which also knows which managers are reachable.
     pub control: Arc<dyn Control>,

@@ -72,7 +72,7 @@ pub struct Dispatcher {
     store: Store,
     /// The manager that it runs on. The dispatcher writes this id into every status that it
     /// applies.
-    node_id: String,
+    pub(crate) node_id: String,
     hosts: Arc<dyn Hosts>,
     restarts: Box<dyn liveness::Restarts>,
     /// Drivers of secrets are among them.

@@ -133,6 +133,7 @@ impl Leader {
     pub fn spawn_services(&self, store: &Store, control: Arc<dyn Control>) {
         let services = &self.parts.services;
         let term = Term {
+            node_id: self.dispatcher.node_id.clone(),
             store: store.clone(),
             control,
             engines: self.engines.clone(),

@@ -1,5 +1,6 @@
 //! `node`: the members of a swarm.
 
+mod history;
 mod list;
 mod pretty;
 
@@ -24,6 +25,16 @@ pub(super) const COMMANDS: &[Command] = &[
         stops_at_argument: false,
         flags: "-f, --filter filter\n--format string\n-q, --quiet",
         run: |context, matches| Box::pin(ls(context, matches)),
+    },
+    Command {
+        path: "node history",
+        aliases: &[],
+        usage: "",
+        about: "Show the last outages of nodes, and elections",
+        arity: Arity::None,
+        stops_at_argument: false,
+        flags: "",
+        run: |context, _| Box::pin(history::run(context)),
     },
     Command {
         path: "node inspect",

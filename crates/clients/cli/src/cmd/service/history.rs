@@ -1,9 +1,11 @@
-//! `service history`: the schedule of a service, and its last runs and hooks.
+//! `service history`: the schedule of a service, and its last runs, hooks and failures.
 
 use serde_json::Value;
 use skep_client::escape;
+use skep_objects::history::Failure;
 
 use crate::cmd::objects::text;
+use crate::cmd::typed::decode;
 use crate::context::Context;
 use crate::error::{CliError, ErrorCause, cause_of};
 use crate::grammar::Matches;
@@ -20,9 +22,18 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
     {
         crate::cmd::manager_support::require(context, "schedules and hooks").await?;
     }
-    let found = found?;
+    let mut found = found?;
+    let path = format!("/services/{}/failures", escape(matches.arg(0)));
+    found["Failures"] = match context.client.get(&path).await {
+        // An earlier release keeps none.
+        Err(error) if cause_of(&error) == ErrorCause::NoRoute => Value::Array(Vec::new()),
+        failures => failures?,
+    };
     match matches.text("format") {
-        "" | "table" => print(&found),
+        "" | "table" => {
+            print(&found);
+            print_failures(decode(found["Failures"].take())?);
+        }
         "json" => println!("{found}"),
         other => {
             return Err(CliError::bad_flag(
@@ -79,9 +90,33 @@ fn print(found: &Value) {
                 .to_owned(),
         ]);
     }
-    print!("{}", table(&rows));
+    if runs().next().is_some() || found["Failures"][0].is_null() {
+        print!("{}", table(&rows));
+    }
     let hook = runs().find(|it| it["Trigger"] == "pre-deploy");
     if let Some((_, output)) = hook.and_then(|it| text(it, "/Message").split_once('\n')) {
         println!("\nLast lines of the last pre-deploy hook:\n{output}");
+    }
+}
+
+fn print_failures(failures: Vec<Failure>) {
+    for failure in failures {
+        let Failure {
+            task,
+            node,
+            cause,
+            count,
+            ..
+        } = &failure;
+        println!(
+            "\n{}  task {task} on {node}: {cause}",
+            of_unix(failure.first)
+        );
+        if *count > 1 {
+            println!("  {count} times, the last at {}", of_unix(failure.last));
+        }
+        for line in failure.output.lines() {
+            println!("  | {line}");
+        }
     }
 }

@@ -127,7 +127,7 @@ pub(super) const COMMANDS: &[Command] = &[
         path: "service history",
         aliases: &[],
         usage: "[OPTIONS] SERVICE",
-        about: "Show the scheduled runs and pre-deploy hooks of a service",
+        about: "Show the failures, scheduled runs and pre-deploy hooks of a service",
         arity: Arity::Exactly(1),
         stops_at_argument: false,
         flags: "--format string",
