@@ -80,8 +80,8 @@ impl<Id: Ord + Clone> Balancer<Id> {
         let slot = [&key[..], &[Field::Number]].concat();
         let mut backend = vec![Field::address(v4)];
         backend.extend(self.to_port.then_some(Field::Port));
-        tx.add_set(table, &Set::map(LANES, &key, &[Field::Number]));
-        tx.add_set(table, &Set::vmap(CHAINS, &[Field::Number]));
+        tx.add_set(table, &Set::map(LANES, &key, &[Field::Priority]));
+        tx.add_set(table, &Set::vmap(CHAINS, &[Field::Priority]));
         tx.add_set(table, &Set::map(BACKENDS, &slot, &backend));
         let nobody = Lane::NOBODY;
         tx.set_chain(table, &Chain::regular(&nobody.chain()), refusal(table));

@@ -65,6 +65,8 @@ fn rules_read_as_written() {
         "meta priority set ip daddr map @lanes meta priority vmap @chains",
         "meta priority set none dnat to ip daddr . numgen inc mod 2 map @backends",
         "reject with tcp reset",
+        "10.0.1.2 : 0:800",
+        "0:800 : jump turn-2-0",
     ] {
         assert!(listed.contains(expect), "{expect}\n{listed}");
     }

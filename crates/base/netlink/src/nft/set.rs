@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use super::typeof_data::{remark, remark_on_interfaces};
+use super::typeof_data::{host_order_keys, host_order_values, remark};
 use crate::wire::Message;
 
 /// How often the kernel frees expired elements. By default it reads every dynamic set once a second.
@@ -18,6 +18,8 @@ pub enum Field {
     /// A number in host order. To `nft` it is a mark: its plain integers have no length, on which
     /// it fails where they are part of a key.
     Number,
+    /// A packet's priority, in host order.
+    Priority,
     Ifname,
 }
 
@@ -30,6 +32,7 @@ impl Field {
             Field::Proto => 12,
             Field::Port => 13,
             Field::Number => 19,
+            Field::Priority => 23,
             Field::Ifname => 41,
         }
     }
@@ -38,7 +41,7 @@ impl Field {
         match self {
             Field::Proto => 1,
             Field::Port => 2,
-            Field::Ipv4 | Field::Number => 4,
+            Field::Ipv4 | Field::Number | Field::Priority => 4,
             Field::Ipv6 | Field::Ifname => 16,
         }
     }
@@ -231,8 +234,10 @@ impl Set {
             && self.key.contains(&Field::Number)
         {
             m.put(13, &remark(&self.key, value));
-        } else if self.key == [Field::Ifname] {
-            m.put(13, &remark_on_interfaces());
+        } else if matches!(self.key[..], [Field::Ifname | Field::Priority]) {
+            m.put(13, &host_order_keys());
+        } else if self.target == Target::Fields(vec![Field::Priority]) {
+            m.put(13, &host_order_values());
         }
         if let Some(timeout_ms) = self.dynamic {
             m.put(11, &timeout_ms.to_be_bytes());

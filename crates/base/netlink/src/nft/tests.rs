@@ -78,8 +78,8 @@ fn load_balancing_reads_as_written() {
             let slot = [Field::Proto, Field::Port, Field::Number];
             tx.add_set(t, &Set::map("backends", &slot, &backend));
             let port = [Field::Proto, Field::Port];
-            tx.add_set(t, &Set::map("lanes", &port, &[Field::Number]));
-            tx.add_set(t, &Set::vmap("chains", &[Field::Number]));
+            tx.add_set(t, &Set::map("lanes", &port, &[Field::Priority]));
+            tx.add_set(t, &Set::vmap("chains", &[Field::Priority]));
         },
         vec![
             rule()

@@ -26,9 +26,13 @@ pub(super) fn remark(key: &[Field], value: &[Field]) -> Vec<u8> {
     out
 }
 
-/// The user data for a map keyed by interface. Without it the names are printed as empty.
-pub(super) fn remark_on_interfaces() -> Vec<u8> {
+/// The user data for keys in host order. Without it numbers are printed reversed, and interface names as empty.
+pub(super) fn host_order_keys() -> Vec<u8> {
     number(KEY_BYTE_ORDER, HOST_ORDER)
+}
+
+pub(super) fn host_order_values() -> Vec<u8> {
+    number(VALUE_BYTE_ORDER, HOST_ORDER)
 }
 
 fn nested(kind: u8, value: &[u8]) -> Vec<u8> {
@@ -66,6 +70,7 @@ fn field_type(field: Field) -> Vec<u8> {
         Field::Ipv6 => expression(PAYLOAD, &pair(13, 9)),
         Field::Port => expression(PAYLOAD, &pair(11, 2)),
         Field::Proto => expression(META, &number(0, 16)),
+        Field::Priority => expression(META, &number(0, 2)),
         Field::Ifname => expression(META, &number(0, 6)),
         // Round-robin, modulus, offset.
         Field::Number => expression(NUMGEN, &[pair(0, 2), number(2, 0)].concat()),

@@ -125,12 +125,14 @@ pub(super) fn write_marks(
     subnets: impl Iterator<Item = Cidr>,
 ) {
     tx.add_set(t, &Set::plain(PUBLISHED, &[Field::Proto, Field::Port]));
+    let translated = t.rule().ct_dnat().add_mark(MARK).ret();
+    let first = t.rule().daddr_is_local().add_mark(MARK);
+    tx.set_chain(t, &Chain::regular("mark-published"), [translated, first]);
     // By port, not by a connection mark: other programs compare the whole connection mark.
     let published = || t.rule().ct_reply(false).ct_service_in(PUBLISHED);
     for (name, hook) in [("mark-in", Hook::MANGLE), ("mark-out", Hook::ROUTE_OUTPUT)] {
-        let translated = published().ct_dnat().add_mark(MARK).ret();
-        let first = published().daddr_is_local().add_mark(MARK);
-        tx.set_chain(t, &Chain::base(name, hook), [translated, first]);
+        let jumps = published().map(|rule| rule.jump("mark-published"));
+        tx.set_chain(t, &Chain::base(name, hook), jumps);
     }
     // Reverse path filtering needs a route back to the task, and a host may have no default route. The mark would send
     // the answer for a client in the ingress subnet back into the ingress network.

@@ -118,6 +118,19 @@ fn from(client: &str) -> BTreeSet<String> {
     ["t0", "t1"].map(|t| format!("{t} {client}")).into()
 }
 
+/// Loads the host's saved ruleset as a boot does, and as a reload does.
+fn save_and_load(host: &Namespace, dir: &Path) {
+    let (file, rules) = (
+        dir.join("nftables.conf"),
+        host.run(|| shell("nft list ruleset")),
+    );
+    std::fs::write(&file, format!("flush ruleset\n{rules}")).unwrap();
+    let booted = Namespace::new();
+    for _ in 0..2 {
+        booted.run(|| shell(&format!("nft -f {}", file.display())));
+    }
+}
+
 #[test]
 fn every_node_answers_and_the_service_sees_the_client() {
     on_host(|dir| {
@@ -275,6 +288,7 @@ fn ipv6_clients_are_seen_too() {
                 assert_eq!(ask(host, node), format!("t0 {own}"), "{node}");
             }
         }
+        save_and_load(&swarm.nodes[0].host, dir);
         // The route for answers leads nowhere else.
         ask_refused(&namespace, "[2001:db8::200]:99");
         let busy = swarm.nodes[0].host.run(|| UdpSocket::bind("[::]:8080"));

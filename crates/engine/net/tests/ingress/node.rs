@@ -128,3 +128,13 @@ fn the_node_itself_is_answered_on_its_loopback() {
         }
     });
 }
+
+#[test]
+fn a_saved_ruleset_loads_again() {
+    on_host(|dir| {
+        let m = mesh(dir);
+        // The sets that rules fill have elements then.
+        ask_udp(&m.client, "192.0.2.1:8080");
+        save_and_load(&m.swarm.nodes[0].host, dir);
+    });
+}

@@ -1,12 +1,12 @@
 //! Match conditions on packets.
 
 use super::{Key, Rule};
-use crate::Cidr;
 use crate::nft::Value;
 use crate::nft::expr::{
     CT_DIRECTION, CT_MARK, CT_PROTO_DST, CT_PROTOCOL, CT_STATE, CT_STATUS, Expr, IIFNAME, L4PROTO,
     LOCAL, MARK, OIFNAME, REG1, REG32, STATE_KNOWN, STATUS_DNAT, TRANSPORT, VERDICT,
 };
+use crate::{Cidr, Protocol};
 
 impl Rule {
     pub(super) fn meta(self, key: u32, equal: bool, value: Vec<u8>) -> Rule {
@@ -226,17 +226,24 @@ impl Rule {
         })
     }
 
-    /// `ct original protocol . ct original proto-dst @SET`: ICMP errors about such a connection match too.
+    /// `ct protocol P ct protocol . ct original proto-dst @SET`: ICMP errors about such a connection match too. There is
+    /// a rule for each protocol, because `nft` cannot load a saved rule that has the port without one.
     #[must_use]
-    pub fn ct_service_in(self, set: &str) -> Rule {
+    pub fn ct_service_in(self, set: &str) -> [Rule; 3] {
         let load = |key, reg| Expr::CtOriginal { key, reg };
-        self.with(load(CT_PROTOCOL, REG32))
-            .with(load(CT_PROTO_DST, REG32 + 1))
-            .with(Expr::Lookup {
-                set: set.into(),
-                map_reg: None,
-                reg: REG32,
-            })
+        [Protocol::Tcp, Protocol::Udp, Protocol::Sctp].map(|protocol| {
+            let value = vec![protocol.number()];
+            self.clone()
+                .with(load(CT_PROTOCOL, REG1))
+                .with(Expr::Cmp { equal: true, value })
+                .with(load(CT_PROTOCOL, REG32))
+                .with(load(CT_PROTO_DST, REG32 + 1))
+                .with(Expr::Lookup {
+                    set: set.into(),
+                    map_reg: None,
+                    reg: REG32,
+                })
+        })
     }
 
     /// `meta l4proto . ip daddr . th dport @SET`.
