@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use skep_netlink::nft::{
-    Chain, Element, Family, Field, FlowTimeouts, Hook, NftSocket, Set, Table, Transaction,
+    Chain, Element, Family, Field, FlowTimeouts, Hook, NftSocket, Rule, Set, Table, Transaction,
     UDP_FLOW_TIMEOUT, Value,
 };
 use skep_netlink::route::{Neighbour, Route, RouteSocket};
@@ -73,7 +73,8 @@ pub(crate) fn prepare_task(
     netns.run(|| {
         // The route to a client's address does not use the interface that its packets arrive on.
         sysctl("ipv4/conf/all/rp_filter", "0")?;
-        sysctl(&format!("ipv4/conf/{ifname}/rp_filter"), "0")
+        // The higher of the two counts, so loose filtering also holds if the task asks for strict filtering.
+        sysctl(&format!("ipv4/conf/{ifname}/rp_filter"), "2")
     })??;
     let failed = || NetError::netlink(format!("set ingress routes of {ifname}"));
     for address in addresses {
@@ -169,6 +170,7 @@ impl TaskRules {
             let t = table(*address);
             if self.ports.is_none() {
                 write_frame(&mut tx, &t, interface, *address, timeouts);
+                write_filter(&mut tx, &t, ifname, *address);
                 write_guard(&mut tx, &t, interface, *address);
                 if zones {
                     write_zones(&mut tx, &t, ifname);
@@ -216,14 +218,18 @@ fn write_frame(
     // A client's next connection may arrive through another node; each packet identifies its node.
     let mut arrival = vec![
         t.rule().ct_reply(false).ct_mark_from_source_mac(),
-        t.rule().mark_from_ct(),
-        t.rule().l4proto(UDP).remember_flow(FLOWS, false),
         t.rule().clamp_mss(interface.mtu),
     ];
     arrival.extend(timeouts.write(tx, t, &t.rule()));
     tx.set_chain(t, &Chain::regular("from-ingress"), arrival);
     let jump = t.rule().iifname(true, ifname).jump("from-ingress");
-    tx.set_chain(t, &Chain::base("pre", Hook::MANGLE), [jump]);
+    let answers = || t.rule().ct_reply(true).ct_marked();
+    // The task may pass a connection on. Others that it forwards may have marks of its own.
+    let forwarded = answers()
+        .ct_daddr(own.addr)
+        .mark_from_ct()
+        .clamp_mss(interface.mtu);
+    tx.set_chain(t, &Chain::base("pre", Hook::MANGLE), [jump, forwarded]);
     // A UDP server on the wildcard address answers from the address of the default route.
     let own_only = Cidr::host(own.addr);
     let answer = t
@@ -237,12 +243,26 @@ fn write_frame(
         &Chain::base("rawout", Hook::RAW_OUTPUT),
         [answer.set_saddr(own.addr)],
     );
-    let marked = t.rule().ct_reply(true).ct_marked().mark_from_ct();
-    let marked = marked.clamp_mss(interface.mtu);
+    let marked = answers().mark_from_ct().clamp_mss(interface.mtu);
     tx.set_chain(t, &Chain::base("out", Hook::ROUTE_OUTPUT), [marked]);
-    // The ingress network is shared by all services, so only published ports are reachable over it.
+}
+
+/// The ingress network is shared by all services, so only published ports are reachable over it.
+fn write_filter(tx: &mut Transaction, t: &Table, ifname: &str, own: Cidr) {
     let from = || t.rule().iifname(true, ifname);
-    let mut input = vec![from().ct_known().ret(), from().service_in(PORTS).ret()];
+    // The task's own rules may translate a published port to another port or host.
+    let translated = || from().ct_dnat().ct_service_in(PORTS).map(Rule::ret);
+    let mut forward = vec![from().ct_known().ret()];
+    forward.extend(translated());
+    forward.push(from().drop());
+    tx.set_chain(t, &Chain::base("forward", Hook::FORWARD), forward);
+    let mut input = vec![
+        // Here a flow has the port that the server answers from.
+        from().l4proto(UDP).remember_flow(FLOWS, false),
+        from().ct_known().ret(),
+        from().service_in(PORTS).ret(),
+    ];
+    input.extend(translated());
     // Errors have no conntrack zone, so they are not related to their connection.
     input.push(match own.is_ipv4() {
         true => from().icmp_unreachable().ret(),

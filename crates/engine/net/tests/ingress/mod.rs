@@ -7,6 +7,7 @@ mod late_answers;
 mod mtu;
 mod node;
 mod shared_subnet;
+mod task_rules;
 
 use std::collections::BTreeSet;
 use std::io::{Read, Write};

@@ -78,15 +78,27 @@ impl Rule {
         .with(Expr::Snat { family, addr: REG1 })
     }
 
-    /// `snat to ct original ip daddr`.
-    #[must_use]
-    pub fn snat_to_original_destination(self) -> Rule {
-        let family = self.family;
-        let key = match family {
+    fn original_destination(self) -> Rule {
+        let key = match self.family {
             Family::Ip6 => CT_DST_IP6,
             _ => CT_DST_IP,
         };
         self.with(Expr::CtOriginal { key, reg: REG1 })
+    }
+
+    /// `ct original ip daddr ADDR`: the destination before any translation.
+    #[must_use]
+    pub fn ct_daddr(self, ip: IpAddr) -> Rule {
+        let value = Value::ip(ip).bytes().to_vec();
+        self.original_destination()
+            .with(Expr::Cmp { equal: true, value })
+    }
+
+    /// `snat to ct original ip daddr`.
+    #[must_use]
+    pub fn snat_to_original_destination(self) -> Rule {
+        let family = self.family;
+        self.original_destination()
             .with(Expr::Snat { family, addr: REG1 })
     }
 
