@@ -116,6 +116,8 @@ impl ServiceRouter {
         let applied = self.tables.set(&mut self.nft, services)?;
         let wanted = self.tables.addresses();
         let mut tx = Transaction::new();
+        let subnets: Vec<Cidr> = self.subnets.iter().map(|it| it.subnet).collect();
+        steering::set_subnets(&mut tx, &subnets);
         steering::clear_services(&mut tx);
         steering::change_services(&mut tx, &BTreeSet::new(), &wanted);
         self.nft.commit(tx)?;

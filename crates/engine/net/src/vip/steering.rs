@@ -9,21 +9,25 @@
 //! A task answers to the client's own address, so the bridge would pass the answer on untranslated. Once the namespace
 //! has routed a packet between two addresses, it routes all of them. Connection tracking then also sees their direct
 //! connections, and keeps them apart from balanced ones with the same ports.
+//!
+//! What the namespace would drop stays on the bridge: packets with a TTL of 1, or an address outside the subnets.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use skep_netlink::Mac;
 use skep_netlink::nft::End::{Destination, Source};
 use skep_netlink::nft::{
-    Chain, Element, Family, Field, Hook, Rule, Set, Table, Transaction, Value,
+    Chain, Element, End, Family, Field, Hook, Rule, Set, Table, Transaction, Value,
 };
+use skep_netlink::{Cidr, Mac};
 
 /// Longer than the five days for which an idle TCP connection is tracked.
 const PAIR_TIMEOUT_MS: u64 = 6 * 24 * 3600 * 1000;
 /// Neighbour solicitation and advertisement. They are invalid after a router.
 const NEIGHBOUR_DISCOVERY: [u8; 2] = [135, 136];
 const ICMPV6_REDIRECT: u8 = 137;
+/// Chains that accept a frame if this address is in none of the subnets.
+const OUTSIDE: [(&str, End); 2] = [("from-outside", Source), ("to-outside", Destination)];
 
 fn table() -> Table {
     Table::new(Family::Bridge, "skep")
@@ -37,6 +41,9 @@ fn services_set(v4: bool) -> &'static str {
 pub(super) fn write_rules(tx: &mut Transaction, mac: Mac) {
     let t = &table();
     tx.add_table(t);
+    for (chain, _) in OUTSIDE {
+        tx.add_chain(t, &Chain::regular(chain));
+    }
     let icmpv6 = |kind| Rule::for_frames(false).icmpv6_type(kind);
     let (mut arriving, mut leaving) = (Vec::new(), vec![icmpv6(ICMPV6_REDIRECT).drop()]);
     for (v4, pairs) in [(true, "pairs"), (false, "pairs6")] {
@@ -50,17 +57,35 @@ pub(super) fn write_rules(tx: &mut Transaction, mac: Mac) {
             arriving.extend(NEIGHBOUR_DISCOVERY.map(|kind| icmpv6(kind).accept()));
         }
         let frames = || Rule::for_frames(v4);
-        let routed = [
-            // A client may still have the hardware address of a task that had the address before.
-            frames().addresses_in(&[Destination], services),
-            frames().addresses_in(&[Source, Destination], pairs),
-            frames().addresses_in(&[Destination, Source], pairs),
-        ];
-        arriving.extend(routed.map(|rule| rule.deliver_to(mac).accept()));
+        let routed =
+            |key: &[End], set: &str| frames().addresses_in(key, set).deliver_to(mac).accept();
+        let outside = || OUTSIDE.map(|(chain, _)| frames().jump(chain));
+        // A client may still have the hardware address of a task that had the address before.
+        arriving.push(routed(&[Destination], services));
+        arriving.push(frames().last_hop().accept());
+        arriving.extend(outside());
+        arriving.push(routed(&[Source, Destination], pairs));
+        arriving.push(routed(&[Destination, Source], pairs));
+        leaving.extend(outside());
         leaving.push(frames().remember_addresses(&[Destination, Source], pairs));
     }
     tx.set_chain(t, &Chain::base("in", Hook::PREROUTING), arriving);
     tx.set_chain(t, &Chain::base("out", Hook::OUTPUT), leaving);
+}
+
+/// Limits the pairs to addresses in these subnets.
+pub(super) fn set_subnets(tx: &mut Transaction, subnets: &[Cidr]) {
+    let t = &table();
+    for (chain, end) in OUTSIDE {
+        let inside = subnets.iter().map(|subnet| {
+            let frames = Rule::for_frames(subnet.is_ipv4());
+            match end {
+                Source => frames.saddr(true, *subnet).ret(),
+                Destination => frames.daddr(true, *subnet).ret(),
+            }
+        });
+        tx.set_chain(t, &Chain::regular(chain), inside.chain([t.rule().accept()]));
+    }
 }
 
 /// Removes all service addresses.

@@ -256,3 +256,33 @@ fn containers_from_before_an_added_subnet_reach_its_tasks_and_services() {
         }
     });
 }
+
+#[test]
+fn packets_that_cannot_be_routed_still_arrive_after_a_balanced_one() {
+    on_host(|dir| {
+        let (mut swarm, [_, b, c]) = web(dir);
+        swarm.set_rotation("n1", "a", false);
+        swarm.apply();
+        // `c` stands for a VPN gateway that does not masquerade.
+        c.run(|| shell("ip addr add 10.8.0.2/32 dev lo"));
+        b.run(|| shell("ip route add 10.8.0.0/24 via 10.0.1.5"));
+        let bind = |namespace: &Namespace, address: &str| {
+            let socket = namespace.run(|| UdpSocket::bind(address).unwrap());
+            socket
+                .set_read_timeout(Some(crate::support::ANSWER_TIMEOUT))
+                .unwrap();
+            socket
+        };
+        let server = bind(&b, "0.0.0.0:80");
+        for (address, ttl) in [("10.8.0.2:0", 64), ("10.0.1.5:0", 1)] {
+            let (balanced, direct) = (bind(&c, address), bind(&c, address));
+            balanced.send_to(b"?", "10.0.1.2:80").unwrap();
+            server.recv(&mut [0]).expect(address);
+            direct.set_ttl(ttl).unwrap();
+            direct.send_to(b"?", "10.0.1.4:80").unwrap();
+            let (_, client) = server.recv_from(&mut [0]).expect(address);
+            server.send_to(b"!", client).unwrap();
+            direct.recv(&mut [0]).expect(address);
+        }
+    });
+}
