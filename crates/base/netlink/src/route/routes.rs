@@ -26,6 +26,8 @@ const SCOPE_LINK: u8 = 253;
 const TYPE_UNICAST: u8 = 1;
 const TYPE_LOCAL: u8 = 2;
 const TABLE_LOCAL: u32 = 255;
+/// `RTNH_F_ONLINK`.
+const FLAG_ON_LINK: u32 = 4;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Route {
@@ -33,6 +35,8 @@ pub struct Route {
     pub to: Option<Cidr>,
     /// Next hop; `None` is on the link.
     pub gateway: Option<IpAddr>,
+    /// `onlink`: the next hop is on the link, although no route says so. It is not read from the kernel.
+    pub is_gateway_on_link: bool,
     /// Link.
     pub index: u32,
     /// Table; 0 is the main one.
@@ -60,6 +64,7 @@ impl Route {
             metric: 1024,
             v4: false,
             local: true,
+            is_gateway_on_link: false,
             mtu: 0,
         }
     }
@@ -82,6 +87,7 @@ impl Route {
             metric: 0,
             v4,
             local: false,
+            is_gateway_on_link: false,
             mtu: 0,
         }
     }
@@ -101,7 +107,7 @@ impl Route {
         } else {
             SCOPE_LINK
         };
-        let fixed = [
+        let mut fixed = [
             family(self.v4),
             prefix,
             0,
@@ -116,6 +122,9 @@ impl Route {
             0,
             0,
         ];
+        if self.is_gateway_on_link {
+            fixed[8..].copy_from_slice(&FLAG_ON_LINK.to_ne_bytes());
+        }
         let mut m = Message::new(kind, flags).fixed(&fixed);
         if let Some(to) = self.to {
             m.put_ip(DST, to.network().addr);
@@ -193,6 +202,7 @@ pub(super) fn parse(reply: &Reply) -> Option<Route> {
         metric: attrs.find(METRIC).and_then(|a| a.u32()).unwrap_or(0),
         v4,
         local: false,
+        is_gateway_on_link: false,
         mtu: 0,
     })
 }

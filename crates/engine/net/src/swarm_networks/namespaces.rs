@@ -13,6 +13,7 @@ use crate::ingress::prepare_task;
 use crate::overlay::wireguard::TUNNEL_PIN;
 use crate::overlay::{Overlay, OverlayNamespace, OverlaySpec};
 use crate::sandbox::Sandbox;
+use crate::vip::PERMANENT_V4;
 
 impl SwarmNetworks {
     /// Registers an overlay network. Its kernel objects are created with the first endpoint and removed
@@ -117,7 +118,7 @@ impl SwarmNetworks {
                 mtu,
             )?;
         }
-        self.route_link_subnets(sandbox, &attached)?;
+        self.route_other_subnets(sandbox, &attached)?;
         Ok(attached)
     }
 
@@ -136,28 +137,37 @@ impl SwarmNetworks {
             .collect()
     }
 
-    /// Gives an endpoint routes to the other subnets on its link. Tasks on the ingress network need none.
-    pub fn route_link_subnets(
+    /// Gives an endpoint routes to the other IPv4 subnets of its network. Tasks on the ingress network need none.
+    pub fn route_other_subnets(
         &self,
         sandbox: &mut Sandbox,
         attached: &AttachedEndpoint,
     ) -> Result<(), NetError> {
         let spec = &attached.spec;
-        let mut subnets = self.link_subnets(&spec.network_id);
-        let is_on_link = spec
-            .addresses
-            .iter()
-            .any(|own| subnets.remove(&own.network()));
-        if !is_on_link || self.is_ingress(&spec.network_id) {
+        let own = spec.addresses.iter().find(|it| it.is_ipv4());
+        let overlay = self.overlays.get(&spec.network_id);
+        let (Some(own), Some(overlay)) = (own, overlay.filter(|it| !it.spec.ingress)) else {
             return Ok(());
-        }
+        };
+        let listed = || overlay.spec.subnets.iter().filter(|it| it.subnet.is_ipv4());
+        // Subnets that were added later are on the first link.
+        let link_of = |ip| {
+            let found = listed().find(|it| it.subnet.contains(ip));
+            found.or_else(|| listed().next()).map(|it| it.vni)
+        };
+        let mut subnets = self.link_subnets(&spec.network_id);
+        subnets.extend(listed().map(|it| it.subnet));
         let mtu = self.mtu_of(&spec.network_id)?;
-        subnets.into_iter().try_for_each(|subnet| {
-            let added = sandbox
-                .route
-                .set_route(&mtu.route_to(subnet, attached.index));
-            added.map_err(NetError::netlink(format!("set the route to {subnet}")))
-        })
+        for subnet in subnets.into_iter().filter(|it| !it.contains(own.addr)) {
+            let mut route = mtu.route_to(subnet, attached.index);
+            if link_of(subnet.addr) != link_of(own.addr) {
+                route.gateway = Some(PERMANENT_V4.into());
+                route.is_gateway_on_link = true;
+            }
+            let added = sandbox.route.set_route(&route);
+            added.map_err(NetError::netlink(format!("set the route to {subnet}")))?;
+        }
+        Ok(())
     }
 
     /// Unregisters an endpoint, whose address may be on another node at once.

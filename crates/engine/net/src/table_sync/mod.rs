@@ -141,7 +141,7 @@ impl TableSync<'_> {
         let endpoints: Vec<_> = self.containers.endpoints_on(network_id).cloned().collect();
         NetError::collect(endpoints.iter().map(|attached| {
             let sandbox = self.containers.sandbox(&attached.spec.netns)?;
-            self.swarm.route_link_subnets(sandbox, attached)
+            self.swarm.route_other_subnets(sandbox, attached)
         }))
     }
 

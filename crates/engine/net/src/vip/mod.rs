@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 pub(crate) use self::retired_backends::{RetirementReason, retired};
-pub(crate) use self::router::{RoutedSubnet, ServiceRouter};
+pub(crate) use self::router::{PERMANENT_V4, RoutedSubnet, ServiceRouter};
 pub(crate) use self::table::{Place, VipTables};
 use crate::endpoint_table::BalancedService;
 

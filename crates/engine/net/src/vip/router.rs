@@ -15,8 +15,9 @@ use super::{Place, ServiceChanges, Services, VipTables, steering};
 use crate::error::NetError;
 use crate::stale_connections::StaleConnections;
 
-/// The dummy address of RFC 7600. A link loses its routes with its last address.
-const PERMANENT_V4: Ipv4Addr = Ipv4Addr::new(192, 0, 0, 8);
+/// The dummy address of RFC 7600. A link loses its routes with its last address. It is also the containers'
+/// gateway to the other links of their network.
+pub(crate) const PERMANENT_V4: Ipv4Addr = Ipv4Addr::new(192, 0, 0, 8);
 /// The source of neighbour solicitations.
 const PERMANENT_V6: Ipv6Addr = Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, 1);
 

@@ -286,3 +286,36 @@ fn packets_that_cannot_be_routed_still_arrive_after_a_balanced_one() {
         }
     });
 }
+
+#[test]
+fn subnets_on_different_links_reach_each_other_s_tasks_and_services() {
+    on_host(|dir| {
+        let mut swarm = Swarm::new(dir, 2);
+        let mut spec = overlay("n1", "10.0.1.0/24", 4097);
+        spec.subnets
+            .extend(overlay("n1", "10.0.2.0/24", 4098).subnets);
+        swarm.ensure(&spec);
+        let places = [(0, 1), (0, 2), (1, 1), (1, 2)];
+        let tasks = places.map(|(node, link)| {
+            let (id, ip) = (format!("t{node}{link}"), format!("10.0.{link}.1{node}"));
+            let vip = format!("10.0.{}.2{link}", node + 1);
+            swarm.service("n1", &id, &[&vip]);
+            swarm.task("n1", &id, &id, node, &[&ip]);
+            let task = swarm.container(node, &id, &[("n1", &[&format!("{ip}/24")])]);
+            (task, ip, vip)
+        });
+        swarm.apply();
+        for (task, ip, vip) in &tasks {
+            let _server = Server::tcp(task, "0.0.0.0:80", ip);
+            for (client, from, _) in tasks.iter().filter(|it| it.1 != *ip) {
+                for to in [ip, vip] {
+                    assert_eq!(
+                        ask(client, &format!("{to}:80")),
+                        format!("{ip} {from}"),
+                        "{to}"
+                    );
+                }
+            }
+        }
+    });
+}
