@@ -31,6 +31,7 @@ mod interface_names;
 mod local_networks;
 mod macvlan;
 mod net;
+mod overflow;
 mod overlay;
 mod publish;
 mod sandbox;

@@ -41,6 +41,10 @@ pub enum Warning {
         /// `tcp/8080`.
         port: String,
     },
+    /// A task's set of UDP flows through the mesh was full in the last hour.
+    UdpFlowsFull { container_id: String },
+    /// A load balancer's set of clients and their tasks was full in the last hour.
+    AddressPairsFull { network_id: String },
 }
 
 impl Warning {
@@ -49,10 +53,12 @@ impl Warning {
         match self {
             Warning::VniTaken { network_id, .. }
             | Warning::EncryptionUnavailable { network_id, .. }
+            | Warning::AddressPairsFull { network_id }
             | Warning::IpsecUnavailable { network_id, .. } => Some(network_id),
             Warning::DataPathPortTaken { .. }
             | Warning::VxlanUnavailable { .. }
             | Warning::ForwardDropped { .. }
+            | Warning::UdpFlowsFull { .. }
             | Warning::IngressPortBusy { .. } => None,
         }
     }
@@ -89,6 +95,14 @@ impl fmt::Display for Warning {
             Warning::IngressPortBusy { port } => write!(
                 f,
                 "ingress port {port} is also bound by a process on this host, which the routing mesh shadows"
+            ),
+            Warning::UdpFlowsFull { container_id } => write!(
+                f,
+                "the UDP flow table of container {container_id} was full in the last hour: new clients of its published ports may get no answer until its service has more replicas"
+            ),
+            Warning::AddressPairsFull { network_id } => write!(
+                f,
+                "the load balancer table of network {network_id} was full in the last hour: new containers on this node may not reach virtual IPs"
             ),
         }
     }

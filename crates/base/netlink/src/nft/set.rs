@@ -7,6 +7,8 @@ use crate::wire::Message;
 
 /// How often the kernel frees expired elements. By default it reads every dynamic set once a second.
 const COLLECTION_PERIOD_MS: u32 = 60_000;
+/// The default is 65,535. The kernel allocates hash buckets for the low 16 bits of a size at once, so these are zero.
+const DYNAMIC_SIZE: u32 = 1 << 20;
 
 /// A field of a key or value: its type as `nft` prints it, and its length.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -155,7 +157,6 @@ pub struct Set {
     pub(super) target: Target,
     /// Filled by rules; elements expire after this many milliseconds.
     pub(super) dynamic: Option<u64>,
-    pub(super) size: Option<u32>,
 }
 
 impl Set {
@@ -165,7 +166,6 @@ impl Set {
             key: key.to_vec(),
             target: Target::None,
             dynamic: None,
-            size: None,
         }
     }
 
@@ -183,21 +183,11 @@ impl Set {
         }
     }
 
-    /// A set that rules fill, with up to 65,535 elements. They expire after `timeout_ms`.
+    /// A set that rules fill, with up to about a million elements. They expire after `timeout_ms`.
     pub fn dynamic(name: &str, key: &[Field], timeout_ms: u64) -> Set {
         Set {
             dynamic: Some(timeout_ms),
             ..Set::plain(name, key)
-        }
-    }
-
-    /// Raises the limit to about a million elements. The kernel allocates hash buckets for the low 16 bits of a
-    /// size at once, so these are zero.
-    #[must_use]
-    pub fn large(self) -> Set {
-        Set {
-            size: Some(1 << 20),
-            ..self
         }
     }
 
@@ -225,8 +215,8 @@ impl Set {
                 m.put_u32_be(7, length(fields));
             }
         }
-        if let Some(size) = self.size {
-            m.nest(9, |m| m.put_u32_be(1, size));
+        if self.dynamic.is_some() {
+            m.nest(9, |m| m.put_u32_be(1, DYNAMIC_SIZE));
         }
         m.put_u32_be(10, id);
         if let Target::Fields(value) = &self.target

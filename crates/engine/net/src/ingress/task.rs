@@ -13,8 +13,10 @@ use skep_netlink::{Cidr, Mac, NetlinkError, Netns, Protocol, sysctl};
 use super::dockerd::ForwardedPorts;
 use super::return_path::{self, ROUTES};
 use crate::error::NetError;
+use crate::overflow;
 use crate::overlay::Mtu;
 
+const TABLE: &str = "skep-task";
 const PORTS: &str = "ports";
 const FLOWS: &str = "uflows";
 /// Metric of a default route that is used only if there is no other.
@@ -136,6 +138,13 @@ impl TaskRules {
         Ok(())
     }
 
+    /// Whether a set of UDP flows was full in the last hour.
+    pub fn has_overflowed(&self, nft: &mut NftSocket) -> bool {
+        let has_udp = self.ports.iter().flatten().any(|it| it.0 == Protocol::Udp);
+        let tables = [Family::Ip, Family::Ip6].map(|family| Table::new(family, TABLE));
+        has_udp && tables.iter().any(|t| overflow::is_recorded(nft, t))
+    }
+
     fn open(
         &mut self,
         nft: &mut NftSocket,
@@ -193,7 +202,7 @@ fn table(address: Cidr) -> Table {
     } else {
         Family::Ip6
     };
-    Table::new(family, "skep-task")
+    Table::new(family, TABLE)
 }
 
 fn write_frame(
@@ -256,9 +265,11 @@ fn write_filter(tx: &mut Transaction, t: &Table, ifname: &str, own: Cidr) {
     forward.extend(translated());
     forward.push(from().drop());
     tx.set_chain(t, &Chain::base("forward", Hook::FORWARD), forward);
+    let update = t.rule().l4proto(UDP).remember_flow(FLOWS, false);
+    overflow::write_chain(tx, t, "remember-flow", update);
     let mut input = vec![
         // Here a flow has the port that the server answers from.
-        from().l4proto(UDP).remember_flow(FLOWS, false),
+        from().l4proto(UDP).jump("remember-flow"),
         from().ct_known().ret(),
         from().service_in(PORTS).ret(),
     ];

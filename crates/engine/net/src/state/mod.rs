@@ -40,8 +40,22 @@ impl State {
     }
 
     /// The current warnings about degraded features.
-    pub fn warnings(&self) -> BTreeSet<Warning> {
-        &self.local.warnings | &self.swarm.warnings
+    pub fn warnings(&mut self) -> BTreeSet<Warning> {
+        let mut warnings = &self.local.warnings | &self.swarm.warnings;
+        for (id, sandbox) in &mut self.containers.sandboxes {
+            if sandbox.mesh.has_overflowed(&mut sandbox.nft) {
+                let container_id = id.clone();
+                warnings.insert(Warning::UdpFlowsFull { container_id });
+            }
+        }
+        for (id, overlay) in &mut self.swarm.overlays {
+            let router = overlay.namespace.as_mut().and_then(|it| it.router.as_mut());
+            if router.is_some_and(|it| it.has_overflowed()) {
+                let network_id = id.clone();
+                warnings.insert(Warning::AddressPairsFull { network_id });
+            }
+        }
+        warnings
     }
 
     /// Makes the names of a network known that was ensured, or that another program has made.

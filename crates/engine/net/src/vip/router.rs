@@ -13,6 +13,7 @@ use skep_netlink::{Cidr, Mac, NetlinkError, Netns, sysctl};
 
 use super::{Place, ServiceChanges, Services, VipTables, steering};
 use crate::error::NetError;
+use crate::overflow;
 use crate::stale_connections::StaleConnections;
 
 /// The dummy address of RFC 7600. A link loses its routes with its last address. It is also the containers'
@@ -86,6 +87,11 @@ impl ServiceRouter {
     /// Whether it needs [`ServiceRouter::set`].
     pub fn is_unknown(&self) -> bool {
         !self.is_synced
+    }
+
+    /// Whether the set of address pairs was full in the last hour.
+    pub fn has_overflowed(&mut self) -> bool {
+        overflow::is_recorded(&mut self.nft, &steering::table())
     }
 
     /// Routes to these subnets too.

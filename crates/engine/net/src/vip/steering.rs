@@ -21,6 +21,8 @@ use skep_netlink::nft::{
 };
 use skep_netlink::{Cidr, Mac};
 
+use crate::overflow;
+
 /// Longer than the five days for which an idle TCP connection is tracked.
 const PAIR_TIMEOUT_MS: u64 = 6 * 24 * 3600 * 1000;
 /// Neighbour solicitation and advertisement. They are invalid after a router.
@@ -29,7 +31,7 @@ const ICMPV6_REDIRECT: u8 = 137;
 /// Chains that accept a frame if this address is in none of the subnets.
 const OUTSIDE: [(&str, End); 2] = [("from-outside", Source), ("to-outside", Destination)];
 
-fn table() -> Table {
+pub(super) fn table() -> Table {
     Table::new(Family::Bridge, "skep")
 }
 
@@ -49,10 +51,7 @@ pub(super) fn write_rules(tx: &mut Transaction, mac: Mac) {
     for (v4, pairs) in [(true, "pairs"), (false, "pairs6")] {
         let (address, services) = (Field::address(v4), services_set(v4));
         tx.add_set(t, &Set::plain(services, &[address]));
-        tx.add_set(
-            t,
-            &Set::dynamic(pairs, &[address; 2], PAIR_TIMEOUT_MS).large(),
-        );
+        tx.add_set(t, &Set::dynamic(pairs, &[address; 2], PAIR_TIMEOUT_MS));
         if !v4 {
             arriving.extend(NEIGHBOUR_DISCOVERY.map(|kind| icmpv6(kind).accept()));
         }
@@ -67,7 +66,10 @@ pub(super) fn write_rules(tx: &mut Transaction, mac: Mac) {
         arriving.push(routed(&[Source, Destination], pairs));
         arriving.push(routed(&[Destination, Source], pairs));
         leaving.extend(outside());
-        leaving.push(frames().remember_addresses(&[Destination, Source], pairs));
+        let chain = format!("remember-{pairs}");
+        let update = frames().remember_addresses(&[Destination, Source], pairs);
+        overflow::write_chain(tx, t, &chain, update);
+        leaving.push(frames().jump(&chain));
     }
     tx.set_chain(t, &Chain::base("in", Hook::PREROUTING), arriving);
     tx.set_chain(t, &Chain::base("out", Hook::OUTPUT), leaving);

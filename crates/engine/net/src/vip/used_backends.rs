@@ -31,7 +31,7 @@ pub(crate) fn write(
         (USED_BY_UDP, balanced.clone().l4proto(UDP)),
     ];
     selected.map(|(set, rule)| {
-        tx.add_set(table, &Set::dynamic(set, &key, TIMEOUT_MS).large());
+        tx.add_set(table, &Set::dynamic(set, &key, TIMEOUT_MS));
         tx.add_elements(table, set, &earlier);
         rule.remember_addresses(&[End::Destination], set)
     })

@@ -43,3 +43,22 @@ fn a_task_may_translate_its_published_ports_and_opens_no_others_by_that() {
         }
     });
 }
+
+#[test]
+fn a_task_has_room_for_a_million_udp_flows_and_a_full_set_is_reported() {
+    on_host(|dir| {
+        let m = mesh_to_first_task(dir);
+        let (task, net) = (&m.tasks[0], &m.swarm.nodes[0].net);
+        assert_eq!(ask_udp(&m.client, PUBLISHED), "t0 192.0.2.50");
+        assert!(net.warnings().is_empty());
+        let set = task.run(|| shell("nft -t list set ip skep-task uflows"));
+        assert!(set.contains("size 1048576"), "{set}");
+        let file = dir.join("smaller.nft");
+        std::fs::write(&file, set.replace("size 1048576", "size 1")).unwrap();
+        task.run(|| shell(&format!("nft -f {}", file.display())));
+        ask_udp_in_vain(&Namespace::current(), PUBLISHED);
+        let container_id = "t0".to_owned();
+        let full = BTreeSet::from([Warning::UdpFlowsFull { container_id }]);
+        assert_eq!(soon(&full, || net.warnings()), full);
+    });
+}

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use super::Rule;
-use crate::nft::expr::{CT_MARK, Expr, LINK, MARK, NETWORK, REG1, REG32};
+use crate::nft::expr::{CT_MARK, Expr, L4PROTO, LINK, MARK, NETWORK, REG1, REG32};
 use crate::nft::{Family, Value};
 
 impl Rule {
@@ -85,6 +85,14 @@ impl Rule {
             set: set.into(),
             reg: REG32,
         })
+    }
+
+    /// `update @SET { meta l4proto }`.
+    #[must_use]
+    pub fn remember_protocol(self, set: &str) -> Rule {
+        let (key, reg, set) = (L4PROTO, REG1, set.into());
+        self.with(Expr::Meta { key, reg })
+            .with(Expr::DynSet { set, reg })
     }
 
     /// `ip daddr . dport . sport @SET`: an answer to a remembered flow.
