@@ -23,6 +23,8 @@ fn nodes_are_where_they_are_configured_to_be_and_may_be_moved() {
     }
     told(&lab);
     moved(&mut lab);
+    late(&mut lab);
+    moved_while_running(&mut lab);
     lost(&mut lab);
     translated(&lab);
 }
@@ -124,21 +126,48 @@ fn is_at(manager: &Host, addr: &str) {
     });
 }
 
+/// Replaces the IPv4 address of `eth0` by another of its subnet.
+fn set_address(host: &mut Host, last_octet: u8) {
+    let [a, b, c, _] = host.address.octets();
+    host.address = std::net::Ipv4Addr::new(a, b, c, last_octet);
+    ip(host, "-4 addr flush dev eth0");
+    ip(host, &format!("addr add {}/24 dev eth0", host.address));
+    ip(host, &format!("route replace default via {a}.{b}.{c}.1"));
+}
+
 /// Its interface has another address when it comes back; it listened on the old one.
 fn moved(lab: &mut Lab) {
-    let before = lab.hosts[1].address;
-    let [a, b, c, _] = before.octets();
-    let now = std::net::Ipv4Addr::new(a, b, c, 77);
     lab.hosts[1].stop();
-    ip(&lab.hosts[1], &format!("addr del {before}/24 dev eth0"));
-    ip(&lab.hosts[1], &format!("addr add {now}/24 dev eth0"));
-    ip(
-        &lab.hosts[1],
-        &format!("route replace default via {a}.{b}.{c}.1"),
-    );
-    lab.hosts[1].address = now;
+    set_address(&mut lab.hosts[1], 77);
     lab.hosts[1].start().unwrap();
-    is_at(&lab.hosts[0], &format!("{now}:2398"));
+    is_at(&lab.hosts[0], &format!("{}:2398", lab.hosts[1].address));
+}
+
+/// The daemon starts while only another interface has an address.
+fn late(lab: &mut Lab) {
+    let host = &mut lab.hosts[1];
+    host.stop();
+    ip(host, "-4 addr flush dev eth0");
+    host.start().unwrap();
+    let said = host.docker(&words("swarm leave")).refused();
+    assert!(said.contains("advertises, and waits for it"), "{said}");
+    set_address(host, 77);
+    await_active(host);
+}
+
+fn moved_while_running(lab: &mut Lab) {
+    set_address(&mut lab.hosts[1], 78);
+    is_at(&lab.hosts[0], &format!("{}:2398", lab.hosts[1].address));
+    await_active(&lab.hosts[1]);
+}
+
+fn await_active(host: &Host) {
+    eventually("the node is active", || {
+        let swarm = info(host);
+        let is_active = swarm["LocalNodeState"] == "active";
+        is_active.then_some(()).ok_or(swarm.to_string())
+    });
+    assert_eq!(info(host)["NodeAddr"], host.address.to_string());
 }
 
 /// The interface of its data path is gone: nothing tells what is meant instead.
@@ -151,8 +180,8 @@ fn lost(lab: &mut Lab) {
     assert_eq!(swarm["LocalNodeState"], "error");
     assert_eq!(
         swarm["Error"],
-        "this host has lost the address 10.55.0.1, which it receives overlay traffic on, and cannot determine \
-         the new one: restore it, or run `skep swarm move --data-path-addr ADDR`"
+        "this host has lost the address 10.55.0.1, which it receives overlay traffic on, and waits \
+         for it: restore it, or run `skep swarm move --data-path-addr ADDR`"
     );
     let nothing = second.skep(&words("swarm move")).refused();
     assert!(

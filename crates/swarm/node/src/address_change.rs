@@ -1,6 +1,6 @@
 //! Finds out whether the host's addresses have changed, and which ones replace them.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use tracing::{info, warn};
@@ -27,11 +27,16 @@ pub(super) fn note_interfaces(settings: &mut Settings, addresses: &Addresses) {
     settings.data_path_interface = settings
         .data_path_addr
         .and_then(|ip| addresses.interface_of(ip));
+    let interfaces = [
+        &settings.advertise_interface,
+        &settings.listen_interface,
+        &settings.data_path_interface,
+    ];
+    let interfaces = interfaces.into_iter().flatten();
+    settings.known_addresses = interfaces.flat_map(|it| addresses.all_of(it)).collect();
 }
 
-/// Updates the settings of a restarted node, whose host may have new addresses. If the new address to
-/// advertise is ambiguous, the old one stays, because another device may translate it. The addresses
-/// for listening and for the data path must exist.
+/// Updates the settings of a starting node, whose host may have new addresses.
 pub(super) fn follow(config: &SwarmConfig, settings: &Settings) -> Result<Settings, SwarmError> {
     let addresses = match current_addresses(config) {
         Ok(addresses) => addresses,
@@ -40,60 +45,42 @@ pub(super) fn follow(config: &SwarmConfig, settings: &Settings) -> Result<Settin
             return Ok(settings.clone());
         }
     };
-    let now = moved(
-        settings,
-        &addresses,
-        config.default_advertise_addr.as_deref(),
-    )?;
+    let mut now = moved(settings, &addresses)?;
     if now != *settings {
         info!(before = %settings.advertise_addr, now = %now.advertise_addr, "address of this host has changed");
     }
+    note_interfaces(&mut now, &addresses);
     Ok(now)
 }
 
-pub(super) fn moved(
-    settings: &Settings,
-    addresses: &Addresses,
-    default: Option<&str>,
-) -> Result<Settings, SwarmError> {
+/// Replaces each address that the host has lost by a new one of the same interface. Any other address may
+/// be on another network, such as the public one while a VPN is not up yet.
+pub(super) fn moved(settings: &Settings, addresses: &Addresses) -> Result<Settings, SwarmError> {
+    let current =
+        |addr: IpAddr, interface: Option<&str>, what: &'static str, flag: &'static str| {
+            let Some(interface) = interface else {
+                return Ok(addr);
+            };
+            addresses
+                .replacement_address(addr, interface)
+                .filter(|new| *new == addr || !settings.known_addresses.contains(new))
+                .ok_or(SwarmError::AddressLost { addr, what, flag })
+        };
     let mut now = settings.clone();
-    let before = settings.advertise_addr;
-    if let Some(interface) = settings.advertise_interface.as_deref() {
-        match addresses.moved(before, interface, default) {
-            Ok(addr) => now.advertise_addr = addr,
-            Err(error) => {
-                warn!(%before, %error, "this host no longer has its address, and the new one cannot be determined: run 'skep swarm move --advertise-addr ADDR'");
-            }
-        }
-    }
-    // An address that equalled the advertised one changes with it.
-    let instead = |ip: IpAddr, interface: &str| {
-        let goes_along = ip == before.ip() && addresses.interface_of(ip).is_none();
-        let along = goes_along.then(|| now.advertise_addr.ip());
-        along
-            .filter(|new| *new != ip)
-            .or_else(|| addresses.replacement_address(ip, interface))
-    };
-    let listen = settings.listen_addr;
-    if let Some(interface) = settings.listen_interface.as_deref() {
-        let found = instead(listen.ip(), interface);
-        let found = found.ok_or_else(|| lost(listen.ip(), "listens on", "--listen-addr"))?;
-        now.listen_addr = SocketAddr::new(found, listen.port());
-    }
-    if let (Some(ip), Some(interface)) = (
-        settings.data_path_addr,
-        settings.data_path_interface.as_deref(),
-    ) {
-        let found = instead(ip, interface);
-        let found =
-            found.ok_or_else(|| lost(ip, "receives overlay traffic on", "--data-path-addr"))?;
-        now.data_path_addr = Some(found);
+    let (ip, interface) = (now.advertise_addr.ip(), now.advertise_interface.as_deref());
+    let ip = current(ip, interface, "advertises", "--advertise-addr")?;
+    now.advertise_addr.set_ip(ip);
+    let (ip, interface) = (now.listen_addr.ip(), now.listen_interface.as_deref());
+    let ip = current(ip, interface, "listens on", "--listen-addr")?;
+    now.listen_addr.set_ip(ip);
+    if let Some(ip) = now.data_path_addr {
+        let (interface, what) = (
+            now.data_path_interface.as_deref(),
+            "receives overlay traffic on",
+        );
+        now.data_path_addr = Some(current(ip, interface, what, "--data-path-addr")?);
     }
     Ok(now)
-}
-
-fn lost(addr: IpAddr, what: &'static str, flag: &'static str) -> SwarmError {
-    SwarmError::AddressLost { addr, what, flag }
 }
 
 #[cfg(test)]
@@ -122,7 +109,7 @@ mod tests {
 
     #[track_caller]
     fn check(before: &Settings, now: &[(&str, &str)], expect: &str) {
-        let said = match moved(before, &host(now), None) {
+        let said = match moved(before, &host(now)) {
             Ok(now) => format!(
                 "{} {} {:?}",
                 now.listen_addr, now.advertise_addr, now.data_path_addr
@@ -151,17 +138,31 @@ mod tests {
     }
 
     #[test]
+    fn a_node_never_moves_to_another_network() {
+        let waits = "this host has lost the address 10.0.0.1, which it advertises, and waits for it: \
+                     restore it, or run `skep swarm move --advertise-addr ADDR`";
+        let mut before = settings("0.0.0.0:2377", None);
+        check(&before, &[("eth2", "203.0.113.1")], waits);
+        check(&before, &[("eth0", "2001:db8::1")], waits);
+        let renamed = [("ens3", "10.0.0.1")];
+        check(&before, &renamed, "0.0.0.0:2377 10.0.0.1:2377 None");
+        let both = [("eth0", "203.0.113.1"), ("eth0", "10.0.0.1")];
+        note_interfaces(&mut before, &host(&both));
+        check(&before, &both[..1], waits);
+    }
+
+    #[test]
     fn an_address_that_is_lost_is_reported_with_its_remedy() {
         check(
             &settings("10.0.0.1:2377", Some("10.1.0.1")),
             &[("eth0", "10.0.0.1"), ("eth2", "10.2.0.1")],
-            "this host has lost the address 10.1.0.1, which it receives overlay traffic on, and cannot \
-             determine the new one: restore it, or run `skep swarm move --data-path-addr ADDR`",
+            "this host has lost the address 10.1.0.1, which it receives overlay traffic on, and waits \
+             for it: restore it, or run `skep swarm move --data-path-addr ADDR`",
         );
         check(
             &settings("10.1.0.1:2377", None),
             &[("eth0", "10.0.0.1")],
-            "this host has lost the address 10.1.0.1, which it listens on, and cannot determine the new one: \
+            "this host has lost the address 10.1.0.1, which it listens on, and waits for it: \
              restore it, or run `skep swarm move --listen-addr ADDR`",
         );
     }

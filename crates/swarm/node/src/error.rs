@@ -48,9 +48,9 @@ pub enum SwarmError {
          expired, run `docker swarm init --force-new-cluster` on one of them first."
     )]
     CertificatesExpired,
-    /// The host was moved to another network, and its new address cannot be determined from its interfaces.
+    /// The host lacks an address of the node, and its interface has no new one.
     #[error(
-        "this host has lost the address {addr}, which it {what}, and cannot determine the new one: restore it, \
+        "this host has lost the address {addr}, which it {what}, and waits for it: restore it, \
          or run `skep swarm move {flag} ADDR`"
     )]
     AddressLost {

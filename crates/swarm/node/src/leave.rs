@@ -26,6 +26,11 @@ impl SwarmNode {
     /// Leaves the swarm: tasks end, and the node forgets that it was a member.
     pub async fn leave(&self, force: bool) -> Result<(), SwarmError> {
         let _change = self.inner.change.lock().await;
+        // It may be a manager.
+        if !force && let Some(error) = self.membership().missing_address() {
+            let text = format!("{error}. Use `--force` to leave the swarm.");
+            return Err(SwarmError::LeaveRefused(text));
+        }
         let (identity, manager) = match &*self.membership() {
             MembershipState::Inactive => return Err(SwarmError::NotMember),
             MembershipState::Locked if !force => return Err(SwarmError::LeaveLocked),

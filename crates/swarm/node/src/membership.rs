@@ -6,6 +6,7 @@ use std::sync::Arc;
 use skep_objects::swarmkit::NodeRole;
 use skep_rpc::{Kek, NodeFiles};
 use time::OffsetDateTime;
+use tracing::warn;
 
 use crate::config::SwarmConfig;
 use crate::error::SwarmError;
@@ -21,7 +22,7 @@ pub(crate) enum MembershipState {
     Inactive,
     /// The node is a manager whose key has to be unlocked first.
     Locked,
-    /// The node belongs to a swarm, but its files cannot be used.
+    /// The node belongs to a swarm, but its files or addresses cannot be used.
     Broken(Settings, Arc<SwarmError>),
     Member(Member),
 }
@@ -44,6 +45,22 @@ impl MembershipState {
         }
     }
 
+    /// The error of a node that has not started, because it waits for an address.
+    pub(crate) fn missing_address(&self) -> Option<SwarmError> {
+        match self {
+            Self::Broken(_, error) if matches!(**error, SwarmError::AddressLost { .. }) => {
+                Some(SwarmError::Shared(Arc::clone(error)))
+            }
+            _ => None,
+        }
+    }
+
+    /// The key with which a running manager starts again without being unlocked.
+    pub(crate) fn kek(&self) -> Option<Kek> {
+        let key = self.manager().ok()?.unlock_key();
+        key.borrow().kek.clone()
+    }
+
     /// The manager in this node, or why there is none.
     pub(crate) fn manager(&self) -> Result<Arc<dyn RunningManager>, SwarmError> {
         let member = match self {
@@ -52,6 +69,7 @@ impl MembershipState {
             Self::Broken(_, error) => {
                 return Err(match &**error {
                     SwarmError::CertificatesExpired => SwarmError::CertificatesExpired,
+                    SwarmError::AddressLost { .. } => SwarmError::Shared(Arc::clone(error)),
                     _ => SwarmError::NoSwarm,
                 });
             }
@@ -92,7 +110,8 @@ pub(crate) fn resume(
         Ok(now) => {
             settings = now;
             if let Err(error) = dir.save_settings(&settings) {
-                return MembershipState::Broken(settings, Arc::new(error.into()));
+                // The next start finds the same addresses, so a full disk need not stop this one.
+                warn!(%error, "saving the addresses of this node failed");
             }
         }
         Err(error) => return MembershipState::Broken(settings, Arc::new(error)),

@@ -5,6 +5,7 @@
 //! swarm/state.json   managers last known: [{"node_id": …, "addr": …}]
 //! ```
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -53,6 +54,9 @@ pub struct Settings {
     /// The interface that had that address.
     #[serde(default)]
     pub data_path_interface: Option<String>,
+    /// All addresses that these interfaces had at the node's last start. None of them is a new address.
+    #[serde(default)]
+    pub known_addresses: BTreeSet<IpAddr>,
     /// A join that is in progress.
     pub joining: Option<PendingJoin>,
     /// Set until this node's first manager has run: the address at which it joins the quorum.
@@ -73,6 +77,7 @@ impl Settings {
             listen_interface: None,
             data_path_addr: None,
             data_path_interface: None,
+            known_addresses: BTreeSet::new(),
             joining: None,
             manager_join_addr: None,
             is_founding: false,
@@ -202,6 +207,7 @@ mod tests {
             listen_interface: None,
             data_path_addr: Some("10.1.1.1".parse().unwrap()),
             data_path_interface: Some("eth0".into()),
+            known_addresses: BTreeSet::new(),
             joining: Some(PendingJoin {
                 remotes: vec!["10.1.1.2:2377".into()],
                 token: "t".into(),

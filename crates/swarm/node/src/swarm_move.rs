@@ -19,10 +19,7 @@ impl SwarmNode {
         };
         let kek = match &*self.membership() {
             MembershipState::Locked => return Err(SwarmError::Locked),
-            membership => membership
-                .manager()
-                .ok()
-                .and_then(|manager| manager.unlock_key().borrow().kek.clone()),
+            membership => membership.kek(),
         };
         let config = &self.inner.config;
         let addresses = current_addresses(config)?;
@@ -48,7 +45,7 @@ impl SwarmNode {
         }
         let told = note_told(&settings, &addresses);
         // Before anything is changed, check that the unchanged addresses exist too.
-        let told = moved(&told, &addresses, None)?;
+        let told = moved(&told, &addresses)?;
         self.replace(MembershipState::Inactive).await;
         self.inner.dir.save_settings(&told)?;
         self.replace(resume(config, &self.inner.dir, kek, false))
@@ -74,6 +71,7 @@ impl SwarmNode {
 fn note_told(settings: &Settings, addresses: &Addresses) -> Settings {
     let mut noted = settings.clone();
     note_interfaces(&mut noted, addresses);
+    noted.known_addresses.clone_from(&settings.known_addresses);
     noted.listen_interface = noted
         .listen_interface
         .or_else(|| settings.listen_interface.clone());

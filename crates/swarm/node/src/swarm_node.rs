@@ -7,8 +7,11 @@ use std::time::Duration;
 use parking_lot::{RwLock, RwLockReadGuard};
 use skep_rpc::swarmkit::control_server::Control;
 use tokio::sync::{Mutex, watch};
+use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::{info, warn};
 
+use crate::address::AddressEvents;
+use crate::address_change::{current_addresses, moved};
 use crate::config::SwarmConfig;
 use crate::error::SwarmError;
 use crate::member::{self, SwarmContact};
@@ -30,6 +33,8 @@ pub(crate) struct Inner {
     /// Whether the membership that the daemon found on disk has reached its swarm, or has failed to do
     /// so in time.
     settled: watch::Receiver<bool>,
+    /// Ends [`watch_addresses`].
+    _watching: DropGuard,
 }
 
 impl std::fmt::Debug for SwarmNode {
@@ -45,6 +50,8 @@ impl SwarmNode {
     pub async fn open(config: SwarmConfig) -> Self {
         let config = Arc::new(config);
         let dir = StateDir::new(config.state_dir.clone());
+        // Before the addresses are read, so that no change is missed.
+        let events = AddressEvents::subscribe();
         let membership = resume(&config, &dir, None, false);
         if let MembershipState::Broken(_, error) = &membership {
             warn!(%error, "this node cannot take part in its swarm");
@@ -58,12 +65,14 @@ impl SwarmNode {
                 sender.send_replace(true);
             }
         }
+        let stop = CancellationToken::new();
         let inner = Inner {
             config,
             dir,
             change: Mutex::default(),
             membership: RwLock::new(membership),
             settled,
+            _watching: stop.clone().drop_guard(),
         };
         let node = Self {
             inner: Arc::new(inner),
@@ -71,7 +80,40 @@ impl SwarmNode {
         if node.is_expired() {
             tokio::spawn(await_clock(Arc::downgrade(&node.inner)));
         }
+        tokio::spawn(watch_addresses(Arc::downgrade(&node.inner), events, stop));
         node
+    }
+
+    /// Starts a node whose address has appeared, and restarts one whose interface has a new address. A
+    /// running node that only lacks its address continues, because a VPN may be restarting.
+    async fn follow_addresses(&self) {
+        let _change = self.inner.change.lock().await;
+        let is_waiting = self.membership().missing_address().is_some();
+        let before = match &*self.membership() {
+            MembershipState::Member(member) => member.settings.clone(),
+            MembershipState::Broken(settings, _) if is_waiting => settings.clone(),
+            _ => return,
+        };
+        let config = Arc::clone(&self.inner.config);
+        let read = tokio::task::spawn_blocking(move || current_addresses(&config).ok());
+        let Ok(Some(addresses)) = read.await else {
+            return;
+        };
+        if !moved(&before, &addresses).is_ok_and(|now| is_waiting || now != before) {
+            return;
+        }
+        let kek = self.membership().kek();
+        let reason = SwarmError::Ended("the node restarts with a new address".to_owned());
+        self.replace(MembershipState::Broken(before, Arc::new(reason)))
+            .await;
+        let membership = resume(&self.inner.config, &self.inner.dir, kek, false);
+        if let MembershipState::Broken(_, error) = &membership {
+            warn!(%error, "this node cannot take part in its swarm");
+        }
+        self.replace(membership).await;
+        if self.is_expired() {
+            tokio::spawn(await_clock(Arc::downgrade(&self.inner)));
+        }
     }
 
     /// Waits after a start of the daemon until the node has reached its swarm, or a timeout. Without
@@ -146,6 +188,15 @@ impl SwarmNode {
 async fn settle(contact: SwarmContact, timeout: Duration, settled: watch::Sender<bool>) {
     let _ = tokio::time::timeout(timeout, contact.wait_for_outcome()).await;
     settled.send_replace(true);
+}
+
+async fn watch_addresses(node: Weak<Inner>, events: AddressEvents, stop: CancellationToken) {
+    while stop.run_until_cancelled(events.changed()).await.is_some() {
+        if let Some(inner) = node.upgrade() {
+            let node = SwarmNode { inner };
+            node.follow_addresses().await;
+        }
+    }
 }
 
 /// Waits until an expired certificate is valid again, because a host may start with a wrong clock that

@@ -10,6 +10,9 @@ impl SwarmNode {
     /// Unlocks a manager that was restarted with autolock on.
     pub async fn unlock(&self, key: &str) -> Result<(), SwarmError> {
         let _change = self.inner.change.lock().await;
+        if let Some(error) = self.membership().missing_address() {
+            return Err(error);
+        }
         match &*self.membership() {
             MembershipState::Inactive => return Err(SwarmError::NotMember),
             MembershipState::Locked => {}

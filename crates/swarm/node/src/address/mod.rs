@@ -1,12 +1,14 @@
 //! Chooses the addresses on which a node listens, which it advertises, and from which it sends overlay
 //! traffic. Pure, given the host's interfaces.
 
+mod events;
 mod interfaces;
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use skep_objects::ErrorKind;
 
+pub(crate) use events::AddressEvents;
 pub use interfaces::{HostAddress, host_addresses};
 
 /// Port of managers.
@@ -84,26 +86,10 @@ impl Addresses {
         Some(owner.interface.clone())
     }
 
-    /// Returns the address to advertise after a restart. `before` was the address until now, on
-    /// `interface`. It stays while any interface has it. Otherwise it is the default, the interface's
-    /// new address, or the system's only one.
-    pub fn moved(
-        &self,
-        before: SocketAddr,
-        interface: &str,
-        default: Option<&str>,
-    ) -> Result<SocketAddr, AddressError> {
-        if self.interface_of(before.ip()).is_some() {
-            return Ok(before);
-        }
-        let any = SocketAddr::from((Ipv4Addr::UNSPECIFIED, before.port()));
-        if default.is_some_and(|default| !default.is_empty()) {
-            return self.advertise("", default, any);
-        }
-        match self.of_interface(interface) {
-            Ok(ip) => Ok(SocketAddr::new(ip, before.port())),
-            Err(_) => self.advertise("", None, any),
-        }
+    /// Both families. Empty if there is no such interface.
+    pub(crate) fn all_of(&self, interface: &str) -> Vec<IpAddr> {
+        let own = self.all.iter().filter(|a| a.interface == interface);
+        own.map(|a| a.ip).collect()
     }
 
     /// Returns the address that replaces `before`, which `interface` had: the same one while any
@@ -184,12 +170,7 @@ impl Addresses {
 
     /// The one IPv4 address of an interface, else its one IPv6 address.
     fn of_interface(&self, name: &str) -> Result<IpAddr, AddressError> {
-        let own: Vec<IpAddr> = self
-            .all
-            .iter()
-            .filter(|a| a.interface == name)
-            .map(|a| a.ip)
-            .collect();
+        let own = self.all_of(name);
         if own.is_empty() {
             return Err(AddressError::NoSuchInterface);
         }

@@ -153,12 +153,11 @@ impl SwarmNode {
 }
 
 fn broken_membership(error: &SwarmError) -> Finding {
-    Finding::problem(
-        "certificates",
-        &host::name(),
-        error.to_string(),
-        "see above",
-    )
+    let check = match error {
+        SwarmError::AddressLost { .. } => "addresses",
+        _ => "certificates",
+    };
+    Finding::problem(check, &host::name(), error.to_string(), "see above")
 }
 
 /// Adds the swarm's list of problems, except those that the doctor has found with more detail.
