@@ -1,7 +1,9 @@
 //! `swarm doctor`: on a healthy swarm, and with broken paths, hosts and daemons.
 
 use nix::sys::signal::Signal;
-use skep_testkit::{Cluster, Host, eventually};
+use skep_testkit::{Cluster, Host, eventually, images};
+
+use crate::command_line::checked::docker;
 
 pub fn check(cluster: &mut Cluster) {
     let said = eventually("nothing is wrong", || {
@@ -123,5 +125,41 @@ fn broken_ways(cluster: &mut Cluster) {
             [] => Ok(()),
             bad => Err(format!("{bad:?}")),
         },
+    );
+}
+
+#[test]
+fn the_doctor_finds_dead_published_ports_and_loss() {
+    let cluster = Cluster::standard()
+        .start(env!("CARGO_BIN_EXE_skep"))
+        .unwrap();
+    let (manager, worker) = (&cluster.hosts[0], &cluster.hosts[4]);
+    let image = images::busybox().unwrap();
+    manager
+        .docker_with_input(&["import", "-", "box"], &image)
+        .ok();
+    let flags = "-d --no-resolve-image -p 8080:80 --stop-signal KILL";
+    docker(
+        manager,
+        &format!("service create {flags} box busybox httpd -f"),
+    );
+    let rules = "add table inet faults; \
+        add chain inet faults in { type filter hook input priority 0 ; }; \
+        add rule inet faults in udp dport 4789 numgen random mod 5 0 drop; \
+        add chain inet faults through { type filter hook forward priority 0 ; }; \
+        add rule inet faults through tcp dport 80 drop";
+    assert!(worker.inside("nft").arg(rules).status().unwrap().success());
+    let dead = format!(
+        "mesh {}: published port 8080 answers only on other nodes",
+        worker.name
+    );
+    eventually("only the worker's mesh has a problem", || {
+        let said = wrong(manager).join("\n");
+        (said == dead).then_some(()).ok_or(said)
+    });
+    let said = manager.skep(&["swarm", "doctor"]).stdout;
+    assert!(
+        said.contains(&format!("loss of {}: ", worker.name)),
+        "{said}"
     );
 }

@@ -1,4 +1,4 @@
-//! Reads the free disk space of this host, and the interface with its address.
+//! Reads the free disk space of this host, the interface with its address, and whether it forwards packets.
 
 use std::net::IpAddr;
 use std::path::Path;
@@ -14,6 +14,7 @@ pub(crate) struct HostFacts {
     /// The interface with the address asked for, if one has it.
     pub(crate) interface: Option<String>,
     pub(crate) mtu: u32,
+    pub(crate) lacks_forwarding: bool,
 }
 
 impl HostFacts {
@@ -21,11 +22,13 @@ impl HostFacts {
         let root = state_dir.parent().unwrap_or(state_dir);
         let stat = rustix::fs::statvfs(root);
         let (interface, mtu) = interface_with(addr).unzip();
+        let forwarding = std::fs::read_to_string("/proc/sys/net/ipv4/ip_forward");
         Self {
             disk_free_bytes: stat.ok().map(|stat| stat.f_bavail * stat.f_frsize),
             disk_path: root.display().to_string(),
             interface,
             mtu: mtu.unwrap_or_default(),
+            lacks_forwarding: forwarding.is_ok_and(|it| it.trim() == "0"),
         }
     }
 }

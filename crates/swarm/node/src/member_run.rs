@@ -197,8 +197,8 @@ impl MemberRun {
         NodeProber {
             identity: identity.clone(),
             data_path_addr: self.settings.overlay_addr(),
-            state_dir: self.config.state_dir.clone(),
-            features: self.config.features.clone(),
+            translated_addr: self.settings.translated_addr(),
+            config: Arc::clone(&self.config),
         }
     }
 

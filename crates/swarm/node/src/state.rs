@@ -84,6 +84,13 @@ impl Settings {
         }
     }
 
+    /// The advertised address, if a router translates it. Without hairpinning the host itself cannot reach it,
+    /// and it does not need to.
+    pub(crate) fn translated_addr(&self) -> Option<String> {
+        let is_translated = self.advertise_interface.is_none();
+        is_translated.then(|| self.advertise_addr.to_string())
+    }
+
     /// Where the others send packets of overlay networks.
     pub fn overlay_addr(&self) -> IpAddr {
         self.data_path_addr.unwrap_or(self.advertise_addr.ip())

@@ -197,6 +197,9 @@ pub struct ProbeRequest {
     /// How long packets are listened for.
     #[prost(uint32, tag = "6")]
     pub window_millis: u32,
+    /// TCP ports of the routing mesh that lead to running tasks.
+    #[prost(uint32, repeated, tag = "7")]
+    pub published_ports: ::prost::alloc::vec::Vec<u32>,
 }
 /// Packets of another node that came in.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -209,6 +212,26 @@ pub struct ProbeHeard {
     pub small: bool,
     #[prost(bool, tag = "4")]
     pub full: bool,
+    /// How many small packets were sent from the first to the last that arrived, and how many of those are missing.
+    #[prost(uint32, tag = "5")]
+    pub sent: u32,
+    #[prost(uint32, tag = "6")]
+    pub lost: u32,
+    /// Their source address on arrival; empty for IPv6.
+    #[prost(string, tag = "7")]
+    pub source: ::prost::alloc::string::String,
+}
+/// A connection to a published port of another node. Neither flag is set if there was no answer.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ProbeMesh {
+    #[prost(string, tag = "1")]
+    pub node_id: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "2")]
+    pub port: u32,
+    #[prost(bool, tag = "3")]
+    pub connected: bool,
+    #[prost(bool, tag = "4")]
+    pub refused: bool,
 }
 /// The way to a port of another node.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -258,6 +281,14 @@ pub struct ProbeReport {
     /// The background services of the node's features.
     #[prost(message, repeated, tag = "15")]
     pub services: ::prost::alloc::vec::Vec<ServiceReport>,
+    #[prost(message, repeated, tag = "16")]
+    pub mesh: ::prost::alloc::vec::Vec<ProbeMesh>,
+    /// IPv4 forwarding is off.
+    #[prost(bool, tag = "17")]
+    pub lacks_forwarding: bool,
+    /// The network warnings of `docker info`.
+    #[prost(string, repeated, tag = "18")]
+    pub network_warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// The status of a background service.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use skep_objects::skep_v1::{ProbeReport, ProbeRequest, ProbeTarget};
-use skep_objects::swarmkit::{Network, Node, WeightedPeer, node_status::State};
+use skep_objects::swarmkit::port_config::{Protocol, PublishMode};
+use skep_objects::swarmkit::{Network, Node, TaskState, WeightedPeer, node_status::State};
 use skep_store::View;
 
 use super::MAX_TEXT_CHARS;
@@ -15,6 +16,8 @@ use crate::endpoints::data_path_address;
 /// every connection. In a larger one each node tests the 1st, 2nd, 4th, 8th, … node after it in the
 /// order of their ids.
 pub(super) const MAX_TARGETS: usize = 8;
+/// The most published ports that are tested.
+const MAX_PUBLISHED_PORTS: usize = 3;
 /// UDP port of the data path, if the swarm sets none.
 const DEFAULT_DATA_PATH_PORT: u32 = 4789;
 const MTU_OPTION: &str = "com.docker.network.driver.mtu";
@@ -36,6 +39,7 @@ pub(super) struct Plan {
     /// The size of the packets. 0 stands for the largest that the sender's interface sends, up to
     /// an Ethernet frame.
     pub(super) packet_bytes: u32,
+    published_ports: Vec<u32>,
     managers: Vec<String>,
     addresses: BTreeMap<String, String>,
 }
@@ -87,6 +91,7 @@ impl Plan {
             nodes: nodes.collect(),
             ports,
             packet_bytes: packet_bytes(&networks),
+            published_ports: published_ports(view),
             managers: managers.collect(),
             addresses,
         }
@@ -104,6 +109,7 @@ impl Plan {
             managers: self.managers.clone(),
             ports: self.ports.clone(),
             packet_bytes: self.packet_bytes,
+            published_ports: self.published_ports.clone(),
             window_millis: u32::try_from(window.as_millis()).unwrap_or(u32::MAX),
         }
     }
@@ -126,12 +132,24 @@ impl Plan {
             .managers
             .retain(|way| self.managers.contains(&way.addr) && seen.insert(way.addr.clone()));
         let asked = self.nodes.iter().find(|part| part.id == node);
-        let asked = asked.map_or(0, |part| part.targets.len());
-        report.holders.truncate(asked);
+        let asked = asked
+            .map(|part| part.targets.as_slice())
+            .unwrap_or_default();
+        report.holders.truncate(asked.len());
+        report
+            .mesh
+            .retain(|it| asked.contains(&it.node_id) && self.published_ports.contains(&it.port));
+        report.mesh.truncate(MAX_TARGETS * MAX_PUBLISHED_PORTS);
+        report.network_warnings.truncate(4);
+        for text in &mut report.network_warnings {
+            // They include their advice.
+            *text = text.chars().take(4 * MAX_TEXT_CHARS).collect();
+        }
         report.failures.truncate(4);
         let ways = report.managers.iter_mut().chain(&mut report.holders);
         let texts = ways.flat_map(|way| [&mut way.error, &mut way.addr]);
         let texts = texts.chain(&mut report.failures);
+        let texts = texts.chain(report.heard.iter_mut().map(|it| &mut it.source));
         for text in texts.chain([
             &mut report.disk_path,
             &mut report.interface,
@@ -142,6 +160,24 @@ impl Plan {
             }
         }
     }
+}
+
+/// The lowest TCP ports of the routing mesh whose services have a running task.
+fn published_ports(view: &View) -> Vec<u32> {
+    let mut found = BTreeSet::new();
+    for service in view.services() {
+        if view
+            .tasks_by_service(&service.id)
+            .any(|task| task.observed_state() == TaskState::Running)
+        {
+            let ports = service.endpoint.iter().flat_map(|it| &it.ports);
+            let ports = ports.filter(|it| {
+                it.protocol() == Protocol::Tcp && it.publish_mode() == PublishMode::Ingress
+            });
+            found.extend(ports.map(|it| it.published_port));
+        }
+    }
+    found.into_iter().take(MAX_PUBLISHED_PORTS).collect()
 }
 
 /// The nodes that a node sends packets to. The ids form a ring.

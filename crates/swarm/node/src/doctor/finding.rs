@@ -16,7 +16,8 @@ pub enum Level {
 #[serde(rename_all = "PascalCase")]
 pub struct Finding {
     /// `quorum`, `ports`, `firewall`, `path`, `mtu`, `clocks`, `versions`, `certificates`, `disk`, `nodes`,
-    /// `subnets`, `networks`, `services`, `limits`, `store`, `features`, `addresses`, `reports`, `volumes`.
+    /// `subnets`, `networks`, `services`, `limits`, `store`, `features`, `addresses`, `reports`, `volumes`,
+    /// `loss`, `mesh`.
     pub check: &'static str,
     /// The host name concerned.
     pub node: String,

@@ -27,6 +27,11 @@ pub(super) fn examine(name: &str, state_dir: &Path, addr: IpAddr) -> Vec<Finding
     };
     let mut found = vec![disk];
     found.extend((!skep_engine::limits_memory()).then(|| node_facts::no_memory_limits(name)));
+    found.extend(
+        facts
+            .lacks_forwarding
+            .then(|| node_facts::no_forwarding(name)),
+    );
     found.push(match &facts.interface {
         None => node_facts::foreign_address(name, &addr.to_string()),
         Some(interface) => Finding::ok("mtu", name, format!("{interface} has MTU {}", facts.mtu)),

@@ -6,6 +6,7 @@ mod features;
 mod finding;
 mod firewall;
 mod host;
+mod mesh;
 mod node_facts;
 mod node_paths;
 mod ping;
@@ -29,7 +30,9 @@ pub use finding::{Finding, Level};
 
 use crate::error::SwarmError;
 use crate::manager::RunningManager;
+use crate::member::Member;
 use crate::membership::MembershipState;
+use crate::probe::hedged;
 use crate::{SwarmNode, info};
 
 /// How long a manager may take to answer.
@@ -46,6 +49,21 @@ struct ExaminedNode {
     identity: Option<NodeIdentity>,
     addr: IpAddr,
     remotes: Vec<Peer>,
+}
+
+impl ExaminedNode {
+    fn of(member: &Member) -> Self {
+        let status = member.status.borrow();
+        let translated = member.settings.translated_addr();
+        let mut remotes = status.remotes.clone();
+        remotes.retain(|peer| translated.as_ref() != Some(&peer.addr));
+        Self {
+            name: host::name(),
+            identity: status.identity.clone(),
+            addr: member.settings.overlay_addr(),
+            remotes,
+        }
+    }
 }
 
 impl SwarmNode {
@@ -76,15 +94,7 @@ impl SwarmNode {
             MembershipState::Inactive => return Err(SwarmError::NotMember),
             MembershipState::Locked => return Err(SwarmError::Locked),
             MembershipState::Broken(_, error) => return Ok(vec![broken_membership(error)]),
-            MembershipState::Member(member) => {
-                let status = member.status.borrow();
-                ExaminedNode {
-                    name: host::name(),
-                    identity: status.identity.clone(),
-                    addr: member.settings.overlay_addr(),
-                    remotes: status.remotes.clone(),
-                }
-            }
+            MembershipState::Member(member) => ExaminedNode::of(member),
         };
         let manager = self.membership().manager();
         let mut found = Vec::from_iter(store::not_ready(manager.as_ref().err(), &node.name));
@@ -132,8 +142,12 @@ impl SwarmNode {
             let host = |peer: &Peer| host_of(&peer.addr).map(|ip| (peer.addr.clone(), ip));
             targets.extend(node.remotes.iter().filter_map(host));
         }
-        let warnings = self.inner.config.host.network_warnings().await.into_iter();
-        found.extend(warnings.map(|text| host::network(&node.name, text)));
+        for text in self.inner.config.host.network_warnings().await {
+            let warning = host::network(&node.name, text);
+            if !found.contains(&warning) {
+                found.push(warning);
+            }
+        }
         if let Some(identity) = &node.identity {
             found.extend(ports(&node.remotes, identity).await);
         }
@@ -294,7 +308,7 @@ async fn ports(managers: &[Peer], identity: &NodeIdentity) -> Vec<Finding> {
 }
 
 async fn port(addr: &str, identity: &NodeIdentity) -> Finding {
-    let answer = tokio::time::timeout(MANAGER_TIMEOUT, ask(addr, identity)).await;
+    let answer = tokio::time::timeout(MANAGER_TIMEOUT, hedged(|| ask(addr, identity))).await;
     match answer.unwrap_or_else(|_| Err("no answer in time".to_owned())) {
         Ok(()) => Finding::ok("ports", addr, "manager answers on its port"),
         Err(error) => Finding::problem(

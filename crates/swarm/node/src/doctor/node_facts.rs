@@ -69,6 +69,16 @@ pub(super) fn no_memory_limits(name: &str) -> Finding {
     )
 }
 
+pub(super) fn no_forwarding(name: &str) -> Finding {
+    Finding::problem(
+        "mesh",
+        name,
+        "IPv4 forwarding is off",
+        "published ports and containers' outgoing connections fail: run sysctl net.ipv4.ip_forward=1, \
+         and look for the setting in /etc/sysctl.d",
+    )
+}
+
 pub(super) fn no_interface_has(addr: &str) -> String {
     format!("no interface has this node's address {addr}")
 }

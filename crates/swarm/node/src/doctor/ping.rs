@@ -1,15 +1,17 @@
-//! Tests the path to another host with two ICMP echoes: a small one, and one that fills an Ethernet
+//! Tests the path to another host with two kinds of ICMP echo: a small one, and one that fills an Ethernet
 //! frame like a full packet of an overlay network.
 
 use std::io::{self, ErrorKind, Read as _};
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
-use socket2::{Domain, Protocol, Socket, Type};
+use socket2::{Domain, Protocol, SockAddr, Socket, Type};
 
 use crate::checksum::checksum;
 
 const ECHO_TIMEOUT: Duration = Duration::from_millis(800);
+/// Copies of each echo, so that loss is not taken for a dead path or an MTU fault.
+const COPIES: usize = 5;
 const HEADER_BYTES: usize = 8;
 /// The size of a full frame of an overlay network.
 const FULL_FRAME_BYTES: usize = 1500;
@@ -45,8 +47,9 @@ fn echo(to: IpAddr, payload: usize) -> io::Result<Option<Duration>> {
     let sum = checksum(&packet);
     packet[2..4].copy_from_slice(&sum.to_be_bytes());
     let start = Instant::now();
-    match socket.send_to(&packet, &SocketAddr::new(to, 0).into()) {
-        Ok(_) => {}
+    let address = SockAddr::from(SocketAddr::new(to, 0));
+    match (0..COPIES).try_for_each(|_| socket.send_to(&packet, &address).map(drop)) {
+        Ok(()) => {}
         // The packet exceeds the MTU of the interface or the known path MTU.
         Err(error) if error.raw_os_error() == Some(libc::EMSGSIZE) => return Ok(None),
         Err(error) if is_no_way(&error) => return Ok(None),

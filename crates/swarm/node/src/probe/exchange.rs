@@ -1,23 +1,24 @@
 //! Sends the packets of an examination and receives those of other nodes. Blocks for the examination's
 //! time window.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind, Read as _};
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
+use nix::sys::socket::{setsockopt, sockopt::RcvBufForce};
 use skep_objects::skep_v1::ProbeHeard;
 use socket2::{Domain, Protocol, Socket, Type};
 
 use super::packet::{ProbePacket, filter};
 
-/// The times at which packets are sent. They are repeated, because other nodes may start a little later
-/// and a single packet may be lost.
-const ROUNDS: [Duration; 3] = [
-    Duration::from_millis(300),
-    Duration::from_millis(900),
-    Duration::from_millis(1500),
-];
+/// Other nodes may start to listen a little later.
+const FIRST_ROUND: Duration = Duration::from_millis(300);
+const ROUND_INTERVAL: Duration = Duration::from_millis(30);
+/// Each round has a small packet for each peer and port: enough to measure loss.
+const ROUNDS: u8 = 50;
+/// Ten full packets, so that loss is not taken for an MTU fault.
+const ROUNDS_PER_FULL_PACKET: u8 = 5;
 /// `IPPROTO_RAW`: packets are sent with their own IP header.
 const RAW: i32 = 255;
 const RECEIVE_BUFFER: usize = 1 << 20;
@@ -42,6 +43,32 @@ pub(super) struct ProbeOutcome {
     pub(super) failures: Vec<String>,
 }
 
+/// The packets of one node on one port.
+#[derive(Debug, Default)]
+struct Arrivals {
+    small_rounds: BTreeSet<u8>,
+    has_full: bool,
+    source: String,
+}
+
+impl Arrivals {
+    /// Only gaps count as loss, because the two nodes may not have started at the same time.
+    fn report(self, node_id: String, port: u16) -> ProbeHeard {
+        let rounds = self.small_rounds;
+        let ends = rounds.first().zip(rounds.last());
+        let sent = ends.map_or(0, |(first, last)| u32::from(*last - *first) + 1);
+        ProbeHeard {
+            node_id,
+            port: port.into(),
+            small: sent > 0,
+            full: self.has_full,
+            sent,
+            lost: sent - u32::try_from(rounds.len()).unwrap_or(sent),
+            source: self.source,
+        }
+    }
+}
+
 impl ProbeExchange {
     pub(super) fn run(self) -> io::Result<ProbeOutcome> {
         let domain = if self.from.is_ipv4() {
@@ -51,40 +78,49 @@ impl ProbeExchange {
         };
         let receiver = Socket::new(domain, Type::RAW, Some(Protocol::UDP))?;
         receiver.attach_filter(&filter(self.from.is_ipv4()))?;
-        // The kernel caps the value at its own limit.
-        let _ = receiver.set_recv_buffer_size(RECEIVE_BUFFER);
+        // Beyond the kernel's limit if permitted: an overflow would look like loss.
+        if setsockopt(&receiver, RcvBufForce, &RECEIVE_BUFFER).is_err() {
+            let _ = receiver.set_recv_buffer_size(RECEIVE_BUFFER);
+        }
         let sender = Socket::new(domain, Type::RAW, Some(Protocol::from(RAW)))?;
         let start = Instant::now();
         let mut outcome = ProbeOutcome::default();
         let mut heard = BTreeMap::new();
-        let mut rounds = ROUNDS.into_iter().peekable();
+        let due = |round: u8| FIRST_ROUND + ROUND_INTERVAL * u32::from(round);
+        let mut rounds = (0..ROUNDS).peekable();
         loop {
             let passed = start.elapsed();
             if passed >= self.window {
                 break;
             }
-            if rounds.next_if(|due| *due <= passed).is_some() {
-                outcome.failures = self.send(&sender);
+            if let Some(round) = rounds.next_if(|round| due(*round) <= passed) {
+                outcome.failures = self.send(&sender, round);
             }
-            let until = rounds.peek().copied().unwrap_or(self.window);
+            let until = rounds.peek().copied().map_or(self.window, due);
             let wait = until.min(self.window).saturating_sub(passed);
             receiver.set_read_timeout(Some(wait.max(Duration::from_millis(1))))?;
             self.receive(&receiver, &mut heard)?;
         }
-        outcome.heard = heard.into_values().collect();
+        for ((node_id, port), arrivals) in heard {
+            outcome.heard.push(arrivals.report(node_id, port));
+        }
         Ok(outcome)
     }
 
-    /// Sends every peer a small packet and a full-size one on each port. Returns what the kernel refused.
-    fn send(&self, socket: &Socket) -> Vec<String> {
+    /// Sends every peer the packets of a round on each port. Returns what the kernel refused.
+    fn send(&self, socket: &Socket, round: u8) -> Vec<String> {
         let mut failures = Vec::new();
         for to in &self.targets {
             let from = self.source(*to);
             for (port, is_full) in self.ports.iter().flat_map(|p| [(*p, false), (*p, true)]) {
+                if is_full && !round.is_multiple_of(ROUNDS_PER_FULL_PACKET) {
+                    continue;
+                }
                 let said = ProbePacket {
                     id: self.id.clone(),
                     node_id: self.node_id.clone(),
                     is_full,
+                    round,
                 };
                 let bytes = if is_full { self.packet_bytes } else { 0 };
                 let packet = said.packet(from, *to, port, bytes);
@@ -114,7 +150,7 @@ impl ProbeExchange {
     fn receive(
         &self,
         mut socket: &Socket,
-        heard: &mut BTreeMap<(String, u16), ProbeHeard>,
+        heard: &mut BTreeMap<(String, u16), Arrivals>,
     ) -> io::Result<()> {
         let mut bytes = vec![0; super::MAX_MTU as usize];
         let length = match socket.read(&mut bytes) {
@@ -138,16 +174,38 @@ impl ProbeExchange {
             && (heard.len() < super::MAX_PROBES
                 || heard.contains_key(&(said.node_id.clone(), port)))
         {
-            let entry = heard
-                .entry((said.node_id.clone(), port))
-                .or_insert_with(|| ProbeHeard {
-                    node_id: said.node_id,
-                    port: port.into(),
-                    ..ProbeHeard::default()
-                });
-            entry.full |= said.is_full;
-            entry.small |= !said.is_full;
+            let entry = heard.entry((said.node_id, port)).or_default();
+            if said.is_full {
+                entry.has_full = true;
+            } else {
+                entry.small_rounds.insert(said.round);
+            }
+            if self.from.is_ipv4()
+                && let Ok(source) = <[u8; 4]>::try_from(&bytes[12..16])
+            {
+                entry.source = IpAddr::from(source).to_string();
+            }
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_gaps_count_as_loss() {
+        let count = |rounds: &[u8]| {
+            let arrivals = Arrivals {
+                small_rounds: rounds.iter().copied().collect(),
+                ..Arrivals::default()
+            };
+            let heard = arrivals.report(String::new(), 4789);
+            (heard.sent, heard.lost)
+        };
+        assert_eq!(count(&[]), (0, 0));
+        assert_eq!(count(&[0, 0, 0]), (1, 0));
+        assert_eq!(count(&[20, 21, 24]), (5, 2));
     }
 }

@@ -1,27 +1,32 @@
 //! Tests the paths to other nodes when the managers examine all nodes (`swarm doctor`).
 
+mod connect;
 mod exchange;
 mod packet;
 
+use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr};
-use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
 use skep_agent::{IMAGE_PORT, Prober};
 use skep_async_trait::async_trait;
-use skep_objects::skep_v1::{ProbeManager, ProbeReport, ProbeRequest};
+use skep_objects::skep_v1::{ProbeManager, ProbeMesh, ProbeReport, ProbeRequest};
 use skep_rpc::NodeIdentity;
 use time::OffsetDateTime;
-use tokio::net::TcpStream;
 
+use crate::config::SwarmConfig;
 use crate::host_facts::HostFacts;
+pub(crate) use connect::hedged;
 use exchange::{ProbeExchange, ProbeOutcome};
 
 /// The most nodes and managers that one request may test, and the most nodes whose packets are recorded.
 const MAX_PROBES: usize = 64;
-/// How long connecting to another node may take.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// How many targets' published ports a node tests. With two, a broken client does not make a target look broken.
+const MESH_TARGETS: usize = 2;
+/// How long a busy engine may take to list its warnings.
+const WARNINGS_TIMEOUT: Duration = Duration::from_secs(2);
 /// The longest time for which a request may make this node listen.
 const ANSWER_WINDOW: Duration = Duration::from_secs(10);
 const ETHERNET_MTU: u32 = 1500;
@@ -33,23 +38,26 @@ const MAX_MTU: u32 = 9216;
 pub(super) struct NodeProber {
     pub(super) identity: NodeIdentity,
     pub(super) data_path_addr: IpAddr,
-    pub(super) state_dir: PathBuf,
-    pub(super) features: crate::features::Features,
+    pub(super) translated_addr: Option<String>,
+    pub(super) config: Arc<SwarmConfig>,
 }
 
 #[async_trait]
 impl Prober for NodeProber {
     async fn probe(&self, request: ProbeRequest) -> ProbeReport {
         let clock = OffsetDateTime::now_utc().unix_timestamp_nanos();
-        let facts = HostFacts::read(&self.state_dir, self.data_path_addr);
+        let facts = HostFacts::read(&self.config.state_dir, self.data_path_addr);
         let exchange = self.exchange(&request, &facts);
         let packets = tokio::task::spawn_blocking(move || exchange.run());
         let targets = request.targets.iter().take(MAX_PROBES);
         let holders = targets.filter_map(|target| target.addr.parse::<IpAddr>().ok());
-        let holders = holders.map(|addr| connect(SocketAddr::new(addr, IMAGE_PORT).to_string()));
-        let managers = request.managers.into_iter().take(MAX_PROBES).map(connect);
-        let (packets, managers, holders) =
-            tokio::join!(packets, join_all(managers), join_all(holders));
+        let holders = holders.map(|addr| self.reach(SocketAddr::new(addr, IMAGE_PORT).to_string()));
+        let holders = join_all(holders);
+        let managers = request.managers.iter().take(MAX_PROBES);
+        let managers = join_all(managers.map(|addr| self.reach(addr.clone())));
+        let warnings = tokio::time::timeout(WARNINGS_TIMEOUT, self.config.host.network_warnings());
+        let (packets, managers, holders, mesh, warnings) =
+            tokio::join!(packets, managers, holders, probe_mesh(&request), warnings);
         let outcome = match packets {
             Ok(Ok(outcome)) => outcome,
             Ok(Err(error)) => refused(&error.to_string()),
@@ -72,12 +80,25 @@ impl Prober for NodeProber {
             certificate_until: certificate.not_after().unix_timestamp(),
             failures: outcome.failures,
             lacks_memory_limits: !skep_engine::limits_memory(),
-            services: self.features.reports(),
+            services: self.config.features.reports(),
+            mesh,
+            lacks_forwarding: facts.lacks_forwarding,
+            network_warnings: warnings.unwrap_or_default(),
         }
     }
 }
 
 impl NodeProber {
+    async fn reach(&self, addr: String) -> ProbeManager {
+        let mut error = String::new();
+        if self.translated_addr.as_ref() != Some(&addr)
+            && let Err(cause) = connect::connect(&addr).await
+        {
+            error = cause.to_string();
+        }
+        ProbeManager { addr, error }
+    }
+
     fn exchange(&self, request: &ProbeRequest, facts: &HostFacts) -> ProbeExchange {
         let targets = request.targets.iter().take(MAX_PROBES);
         let targets = targets.filter_map(|target| target.addr.parse::<IpAddr>().ok());
@@ -113,11 +134,29 @@ fn refused(error: &str) -> ProbeOutcome {
     }
 }
 
-async fn connect(addr: String) -> ProbeManager {
-    let error = match tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(&addr)).await {
-        Ok(Ok(_)) => String::new(),
-        Ok(Err(error)) => error.to_string(),
-        Err(_) => "no answer in time".to_owned(),
-    };
-    ProbeManager { addr, error }
+/// Connects to published ports of other nodes, as a client does. A node's own connections are not forwarded, so
+/// they would miss most faults.
+async fn probe_mesh(request: &ProbeRequest) -> Vec<ProbeMesh> {
+    let mut probes = Vec::new();
+    for target in request.targets.iter().take(MESH_TARGETS) {
+        for port in request.published_ports.iter().take(MAX_PROBES) {
+            let (Ok(ip), Ok(port)) = (target.addr.parse::<IpAddr>(), u16::try_from(*port)) else {
+                continue;
+            };
+            let (node_id, addr) = (
+                target.node_id.clone(),
+                SocketAddr::new(ip, port).to_string(),
+            );
+            probes.push(async move {
+                let result = connect::connect(&addr).await;
+                ProbeMesh {
+                    node_id,
+                    port: port.into(),
+                    connected: result.is_ok(),
+                    refused: result.is_err_and(|it| it.kind() == ErrorKind::ConnectionRefused),
+                }
+            });
+        }
+    }
+    join_all(probes).await
 }

@@ -2,7 +2,7 @@
 //! that no network has, so the receiving kernel drops them there.
 //!
 //! ```text
-//!  IP | UDP | 08 00 00 00  ff ff ff 00 | "skep" | small 0, full 1 | id (16) | node id | zeros
+//!  IP | UDP | 08 00 00 00  ff ff ff 00 | "skep" | small 0, full 1 | id (16) | node id | round | zeros
 //!            VXLAN flags,  VNI 0xffffff
 //! ```
 
@@ -30,6 +30,8 @@ pub(super) struct ProbePacket {
     pub(super) id: Vec<u8>,
     pub(super) node_id: String,
     pub(super) is_full: bool,
+    /// Always 0 from an earlier release.
+    pub(super) round: u8,
 }
 
 impl ProbePacket {
@@ -43,6 +45,7 @@ impl ProbePacket {
         payload.push(u8::from(self.is_full));
         payload.extend(id);
         payload.extend(node);
+        payload.push(self.round);
         payload.resize(payload.len().max(bytes), 0);
         payload
     }
@@ -57,6 +60,7 @@ impl ProbePacket {
             id: id.to_vec(),
             node_id: String::from_utf8(node[..end].to_vec()).ok()?,
             is_full: is_full == 1,
+            round: rest.get(NODE).copied().unwrap_or_default(),
         })
     }
 
@@ -164,6 +168,7 @@ mod tests {
             id: vec![7; 16],
             node_id: "n1".to_owned(),
             is_full: true,
+            round: 9,
         };
         for (from, to) in [("10.0.0.1", "10.0.0.2"), ("fd00::1", "fd00::2")] {
             let (from, to): (IpAddr, IpAddr) = (from.parse().unwrap(), to.parse().unwrap());

@@ -7,11 +7,15 @@ use time::OffsetDateTime;
 
 use super::finding::Finding;
 use super::node_facts::{
-    TRANSLATE, certificate, clock, disk, foreign_address, no_interface_has, no_memory_limits,
+    TRANSLATE, certificate, clock, disk, foreign_address, no_forwarding, no_interface_has,
+    no_memory_limits,
 };
 
 /// Individual paths that are reported, before the rest is only counted.
 const MAX_LISTED_PATHS: usize = 12;
+
+/// Fewer lost packets are not reported.
+const MIN_LOST_PACKETS: u32 = 3;
 
 const OPEN_PORT: &str = "a firewall or the network drops these packets: overlay networks between these nodes do \
     not work. Open the port in both directions between all nodes, and only for their addresses";
@@ -22,11 +26,25 @@ const RAISE_MTU: &str = "full-size overlay packets are lost on this path, so con
 /// Everything in the reports; `name` gives a node's host name.
 pub(super) fn examine(answer: &ExamineResponse, name: &dyn Fn(&str) -> String) -> Vec<Finding> {
     let mut found = Vec::new();
+    let behind_nat = behind_nat(answer);
+    for (id, source) in &behind_nat {
+        let text = format!(
+            "its packets arrive from {source}, and none reach the address that it advertises"
+        );
+        let advice =
+            format!("it is behind NAT: run skep swarm move --advertise-addr {source} there");
+        found.push(Finding::problem("addresses", &name(id), text, &advice));
+    }
     for node in &answer.nodes {
         match (&node.report, node.attends) {
             (Some(report), _) => {
                 found.extend(examine_node(&name(&node.node_id), node, report));
                 found.extend(translated(&name(&node.node_id), node, answer));
+                found.extend(loss(&name(&node.node_id), report, name));
+                // Its advice to open a port would be wrong.
+                if behind_nat.is_empty() {
+                    found.extend(holders(&name(&node.node_id), report));
+                }
             }
             (None, true) => found.push(Finding::problem(
                 "path",
@@ -39,10 +57,51 @@ pub(super) fn examine(answer: &ExamineResponse, name: &dyn Fn(&str) -> String) -
         }
     }
     found.extend(interfaces(answer, name));
+    let mut has_dead_paths = false;
     for port in &answer.ports {
-        found.extend(ProbedPaths::of(answer, *port).findings(answer, *port, name));
+        let mut paths = ProbedPaths::of(answer, *port);
+        has_dead_paths |= !paths.dead.is_empty();
+        for set in [&mut paths.tried, &mut paths.dead] {
+            set.retain(|(from, to)| !behind_nat.contains_key(from) && !behind_nat.contains_key(to));
+        }
+        found.extend(paths.findings(answer, *port, name));
+    }
+    // A dead path also breaks the published ports of healthy nodes.
+    if !has_dead_paths {
+        found.extend(super::mesh::examine(answer, name));
     }
     found
+}
+
+/// The nodes that receive nothing and whose packets arrive from another address than theirs, with that address.
+fn behind_nat(answer: &ExamineResponse) -> BTreeMap<&str, &str> {
+    let reports = answer.nodes.iter().filter_map(|node| node.report.as_ref());
+    let heard = reports.flat_map(|report| &report.heard);
+    let sources: BTreeMap<&str, &str> = heard
+        .filter(|it| !it.source.is_empty())
+        .map(|it| (it.node_id.as_str(), it.source.as_str()))
+        .collect();
+    let found = answer.nodes.iter().filter_map(|node| {
+        let (id, report) = (node.node_id.as_str(), node.report.as_ref()?);
+        let source = *sources.get(id)?;
+        let is_translated = !report.interface.is_empty() && source != report.addr;
+        (is_translated && report.heard.is_empty()).then_some((id, source))
+    });
+    found.collect()
+}
+
+/// Reports the paths to a node on which only a part of the packets arrive.
+fn loss(node: &str, report: &ProbeReport, name: &dyn Fn(&str) -> String) -> Option<Finding> {
+    let (mut sent, mut lost, mut senders) = (0_u32, 0_u32, BTreeSet::new());
+    for heard in report.heard.iter().filter(|it| it.lost > 0) {
+        sent = sent.saturating_add(heard.sent);
+        lost = lost.saturating_add(heard.lost);
+        senders.insert(name(&heard.node_id));
+    }
+    let senders = Vec::from_iter(senders).join(", ");
+    let text = format!("{lost} of {sent} packets from {senders} were lost");
+    let advice = "the port is open, but the network or a host is overloaded or faulty, which slows connections";
+    (lost >= MIN_LOST_PACKETS).then(|| Finding::warning("loss", node, text, advice))
 }
 
 /// What a node reports about itself.
@@ -52,7 +111,9 @@ fn examine_node(name: &str, node: &ExaminedNode, report: &ProbeReport) -> Vec<Fi
         clock(name, report.clock_nanos - node.asked_nanos),
         managers(name, report),
     ];
-    found.extend(holders(name, report));
+    found.extend(report.lacks_forwarding.then(|| no_forwarding(name)));
+    let warnings = report.network_warnings.iter();
+    found.extend(warnings.map(|text| super::host::network(name, text.clone())));
     found.extend(report.lacks_memory_limits.then(|| no_memory_limits(name)));
     found.extend(super::features::examine(name, &report.services));
     let time = |seconds| OffsetDateTime::from_unix_timestamp(seconds).ok();

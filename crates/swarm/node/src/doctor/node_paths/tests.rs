@@ -1,4 +1,4 @@
-use skep_objects::skep_v1::{ProbeHeard, ProbeManager};
+use skep_objects::skep_v1::{ProbeHeard, ProbeManager, ProbeMesh};
 
 use super::super::finding::Level;
 use super::*;
@@ -16,6 +16,9 @@ fn answer(heard: impl Fn(&str, &str) -> (bool, bool)) -> ExamineResponse {
                 port: 4789,
                 small,
                 full,
+                sent: 50,
+                lost: 0,
+                source: format!("10.0.0.{from}"),
             })
         });
         ExaminedNode {
@@ -148,4 +151,42 @@ fn a_manager_names_the_nodes_that_cannot_limit_memory() {
     answer.nodes[1].report.as_mut().unwrap().lacks_memory_limits = true;
     let expect = "limits host-b: the kernel does not limit the memory of containers";
     assert_eq!(wrong(&answer), [expect]);
+}
+
+#[test]
+fn loss_is_neither_an_mtu_nor_a_firewall_fault() {
+    let mut answer = answer(|_, _| (true, true));
+    answer.nodes[0].report.as_mut().unwrap().heard[0].lost = 1;
+    answer.nodes[1].report.as_mut().unwrap().heard[0].lost = 5;
+    let expect = "loss host-b: 5 of 50 packets from host-a were lost";
+    assert_eq!(wrong(&answer), [expect]);
+}
+
+#[test]
+fn a_node_behind_nat_needs_another_address_and_no_open_port() {
+    let mut answer = answer(|_, to| (to != "c", to != "c"));
+    answer.nodes[2].report.as_mut().unwrap().addr = "192.168.0.2".to_owned();
+    let expect = "addresses host-c: its packets arrive from 10.0.0.c, and none reach the address that it advertises";
+    assert_eq!(wrong(&answer), [expect]);
+}
+
+#[test]
+fn a_mesh_is_broken_only_if_the_port_answers_elsewhere() {
+    let check = |probes: &[(&str, &str)]| {
+        let mut answer = answer(|_, _| (true, true));
+        let probes = probes.iter().map(|(node, result)| ProbeMesh {
+            node_id: (*node).to_owned(),
+            port: 80,
+            connected: *result == "ok",
+            refused: *result == "refused",
+        });
+        answer.nodes[0].report.as_mut().unwrap().mesh = probes.collect();
+        wrong(&answer).join("\n")
+    };
+    assert_eq!(check(&[("b", "timeout"), ("b", "ok"), ("c", "ok")]), "");
+    assert_eq!(check(&[("b", "refused"), ("c", "refused")]), "");
+    let one = "mesh host-b: published port 80 answers only on other nodes";
+    assert_eq!(check(&[("b", "timeout"), ("c", "ok")]), one);
+    let all = "mesh swarm: no node reaches the published port 80 of another";
+    assert_eq!(check(&[("b", "timeout"), ("c", "timeout")]), all);
 }
