@@ -78,6 +78,9 @@ impl Creation {
         }
         let settings = self.settings.current();
         defaults::fill(&mut host_config, &settings);
+        if managed.is_some() {
+            defaults::limit_task_log(&mut host_config.log_config);
+        }
         warnings.extend(validate::late(
             &config,
             &host_config,

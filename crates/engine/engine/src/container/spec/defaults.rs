@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use skep_objects::api::container::HostConfig;
+use skep_objects::api::container::{HostConfig, LogConfig};
 
 use crate::config::EngineConfig;
 
@@ -29,6 +29,8 @@ const READ_ONLY: [&str; 5] = [
     "/proc/sys",
     "/proc/sysrq-trigger",
 ];
+
+const TASK_LOG_OPTIONS: [(&str, &str); 2] = [("max-size", "10m"), ("max-file", "5")];
 
 /// Whether the host's cgroups are of version 2 only.
 pub(crate) fn cgroup_v2() -> bool {
@@ -79,6 +81,14 @@ pub(crate) fn fill(host: &mut HostConfig, config: &EngineConfig) {
     host.oom_kill_disable.get_or_insert(false);
     host.ulimits.get_or_insert_default();
     fill_paths(host);
+}
+
+/// Limits the log of a task, unless it has options after [`fill`]. Only `json-file` has no limit of its own.
+pub(crate) fn limit_task_log(log: &mut LogConfig) {
+    let options = log.config.get_or_insert_default();
+    if log.driver == "json-file" && options.is_empty() {
+        options.extend(TASK_LOG_OPTIONS.map(|(key, value)| (key.to_owned(), value.to_owned())));
+    }
 }
 
 /// Applies the security defaults of the daemon's flags.
@@ -154,6 +164,37 @@ mod tests {
             (host.shm_size, host.network_mode.as_str()),
             (64 << 20, "bridge")
         );
+    }
+
+    #[test]
+    fn a_task_log_rotates_unless_options_were_chosen() {
+        let options = |text: &str| -> BTreeMap<String, String> {
+            let pairs = text.split(' ').filter_map(|it| it.split_once('='));
+            pairs.map(|(k, v)| (k.to_owned(), v.to_owned())).collect()
+        };
+        for (driver, of_task, of_daemon, expect) in [
+            ("", "", "", "max-size=10m max-file=5"),
+            ("json-file", "", "", "max-size=10m max-file=5"),
+            ("json-file", "max-size=-1", "", "max-size=-1"),
+            ("json-file", "tag=a", "", "tag=a"),
+            ("", "", "max-size=1g", "max-size=1g"),
+            ("syslog", "", "", ""),
+        ] {
+            let mut host = HostConfig {
+                log_config: LogConfig {
+                    driver: driver.to_owned(),
+                    config: Some(options(of_task)),
+                },
+                ..HostConfig::default()
+            };
+            let config = EngineConfig {
+                log_opts: options(of_daemon),
+                ..EngineConfig::default()
+            };
+            fill(&mut host, &config);
+            limit_task_log(&mut host.log_config);
+            assert_eq!(host.log_config.config, Some(options(expect)));
+        }
     }
 
     #[test]
