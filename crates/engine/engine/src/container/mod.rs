@@ -57,7 +57,7 @@ pub(crate) use streams::exec_records::Execs;
 pub(crate) use view::Views;
 pub use view::run::ContainerRun;
 
-use crate::background::blocking_in_place;
+use crate::background::{blocking, blocking_in_place};
 use crate::error::{EngineError, Result};
 use crate::events::Events;
 use crate::interface::{ContainerStatus, InMemoryFile};
@@ -174,6 +174,13 @@ impl Container {
 
     pub(crate) fn live(&self) -> MutexGuard<'_, LiveState> {
         lock(&self.live)
+    }
+
+    /// Bytes of all its log files.
+    pub(crate) async fn log_bytes(&self) -> Result<u64> {
+        let config = self.with(|record, _| record.host_config.log_config.clone());
+        let path = crate::logs::log_path(&config, &self.id, &self.dir);
+        blocking(move || path.as_deref().map_or(0, crate::logs::total_bytes)).await
     }
 
     /// Changes the state, persists it and notifies watchers.

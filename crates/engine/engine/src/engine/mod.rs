@@ -4,6 +4,7 @@
 //! `open`. Each method names a container by full id, name or unique id prefix.
 
 mod directories;
+mod disk_usage;
 mod exec;
 mod image_users;
 mod open;

@@ -10,8 +10,10 @@ pub(crate) mod plugin;
 mod read;
 mod remote;
 mod rotated_files;
+mod size;
 mod tag;
 
 pub(crate) use follow::open;
 pub(crate) use options::{DRIVERS, log_path, spec, validate};
 pub(crate) use read::parse;
+pub(crate) use size::total_bytes;

@@ -180,6 +180,7 @@ pub async fn disk_usage(api: &Api, version: ApiVersion, query: &Query) -> Result
     Ok(told)
 }
 
+/// Logs count in `SizeRw`, because that is the only size that Docker's clients add up.
 async fn containers(api: &Api, version: ApiVersion) -> Result<Usage<ContainerSummary>> {
     let all = ListOptions {
         all: true,
@@ -187,7 +188,13 @@ async fn containers(api: &Api, version: ApiVersion) -> Result<Usage<ContainerSum
         ..ListOptions::default()
     };
     let mut rows = api.engine.list(&all).await?;
-    rows.iter_mut().for_each(|row| answers::row(version, row));
+    for row in &mut rows {
+        // The container may have been removed meanwhile.
+        let log = api.engine.log_bytes(&row.id).await.unwrap_or(0);
+        row.size_rw = row.size_rw.saturating_add_unsigned(log);
+        row.size_root_fs = row.size_root_fs.saturating_add_unsigned(log);
+        answers::row(version, row);
+    }
     let runs = |row: &ContainerSummary| ["running", "paused", "restarting"].contains(&&*row.state);
     Ok(Usage::of(rows, |row| row.size_rw, runs))
 }

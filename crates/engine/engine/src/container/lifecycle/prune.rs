@@ -35,12 +35,13 @@ impl Lifecycle {
                 continue;
             }
             let (rw, _) = self.images.measure(&container).await?;
+            let log = container.log_bytes().await?;
             if self
                 .remove_container(&container, RemoveOptions::default())
                 .await
                 .is_ok()
             {
-                response.space_reclaimed += u64::try_from(rw).unwrap_or(0);
+                response.space_reclaimed += u64::try_from(rw).unwrap_or(0) + log;
                 response
                     .containers_deleted
                     .get_or_insert_default()
