@@ -213,7 +213,7 @@ async fn daemon(
     let sockets = listeners.iter().filter_map(listener::Listener::path);
     engine.remount_sockets(sockets.collect()).await;
     let facts = Arc::new(Facts::gather(&config));
-    let local_engine = LocalEngine::new(&config.engine.data_root);
+    let local_engine = LocalEngine::new(&engine);
     let (setup, program) = features::register(&facts);
     let assembly = Assembly {
         state_dir: config.engine.data_root.join("swarm"),

@@ -3,6 +3,7 @@
 mod access;
 mod contexts;
 mod election;
+mod full_disk;
 mod history;
 mod hooks;
 mod rejections;

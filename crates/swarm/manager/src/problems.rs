@@ -93,10 +93,11 @@ impl LeaderServices {
 
 fn facts(node: &Node, loads: &[NodeLoad]) -> NodeFacts {
     let load = loads.iter().find(|load| load.node_id == node.id);
-    let load = load.and_then(|load| load.load).unwrap_or_default();
+    let load = load.and_then(|load| load.load.clone()).unwrap_or_default();
     let used = load.disk_used_bytes.saturating_mul(100);
     NodeFacts {
         disk_used_percent: used.checked_div(load.disk_bytes).unwrap_or(0),
+        largest_disk_user: load.largest_disk_user,
         ..NodeFacts::of(node)
     }
 }

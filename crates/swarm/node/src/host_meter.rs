@@ -44,6 +44,7 @@ impl HostMeter {
             memory_bytes: memory,
             disk_used_bytes: disk.0,
             disk_bytes: disk.1,
+            largest_disk_user: String::new(),
         }
     }
 }

@@ -31,6 +31,7 @@ mod host_facts;
 mod host_meter;
 mod info;
 mod join;
+mod largest_disk_user;
 mod leave;
 mod local_engine;
 pub mod manager;

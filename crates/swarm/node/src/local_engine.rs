@@ -1,14 +1,17 @@
 //! [`LocalEngine`]: gives the agent access to this daemon's own API, for requests that managers send through the agent.
 
-use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
 use skep_agent::HostEngine;
 use skep_async_trait::async_trait;
+use skep_engine::Engine;
+use skep_objects::problems::FULL_PERCENT;
 use skep_objects::skep_v1::HostLoad;
 use tokio::io::DuplexStream;
+use tokio::sync::Mutex;
 
 use crate::host_meter::HostMeter;
+use crate::largest_disk_user::LargestDiskUser;
 
 type Dial = Box<dyn Fn() -> DuplexStream + Send + Sync>;
 
@@ -17,6 +20,9 @@ type Dial = Box<dyn Fn() -> DuplexStream + Send + Sync>;
 pub struct LocalEngine {
     dial: Arc<OnceLock<Dial>>,
     meter: Arc<HostMeter>,
+    /// None in tests with a fake host.
+    engine: Option<Engine>,
+    largest_disk_user: Arc<Mutex<LargestDiskUser>>,
 }
 
 impl std::fmt::Debug for LocalEngine {
@@ -26,11 +32,13 @@ impl std::fmt::Debug for LocalEngine {
 }
 
 impl LocalEngine {
-    /// The engine of the daemon whose data are in `data_root`.
-    pub fn new(data_root: &Path) -> Self {
+    /// Its API cannot be reached until [`Self::set_dial`].
+    pub fn new(engine: &Engine) -> Self {
         Self {
             dial: Arc::default(),
-            meter: Arc::new(HostMeter::new(data_root)),
+            meter: Arc::new(HostMeter::new(&engine.config().data_root)),
+            engine: Some(engine.clone()),
+            largest_disk_user: Arc::default(),
         }
     }
 
@@ -50,6 +58,23 @@ impl HostEngine for LocalEngine {
     async fn load(&self) -> HostLoad {
         let meter = self.meter.clone();
         let read = tokio::task::spawn_blocking(move || meter.read());
-        read.await.unwrap_or_default()
+        let mut load = read.await.unwrap_or_default();
+        if load.disk_used_bytes > load.disk_bytes / 100 * FULL_PERCENT
+            && let Some(engine) = &self.engine
+        {
+            let mut largest = self.largest_disk_user.lock().await;
+            load.largest_disk_user = largest.get(describe_largest(engine.clone())).await;
+        }
+        load
+    }
+}
+
+async fn describe_largest(engine: Engine) -> String {
+    match engine.largest_disk_user().await {
+        Ok((bytes, user)) => format!("{user} ({} MiB)", bytes >> 20),
+        Err(error) => {
+            tracing::debug!(%error, "measuring the disk usage failed");
+            String::new()
+        }
     }
 }

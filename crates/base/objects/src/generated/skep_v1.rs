@@ -395,7 +395,7 @@ pub struct ExamineResponse {
     pub packet_bytes: u32,
 }
 /// What a node has to do, every few seconds.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HostLoad {
     /// CPU used since the figures before these, in billionths of one CPU.
     #[prost(uint64, tag = "1")]
@@ -408,6 +408,9 @@ pub struct HostLoad {
     pub disk_used_bytes: u64,
     #[prost(uint64, tag = "4")]
     pub disk_bytes: u64,
+    /// Only while that file system is nearly full: `volume db (900 MiB)`.
+    #[prost(string, tag = "5")]
+    pub largest_disk_user: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct EngineAttendance {

@@ -33,6 +33,8 @@ pub struct NodeFacts {
     pub is_reachable: Option<bool>,
     /// Usage of the disk with the engine's data, in per cent, if the node reports it.
     pub disk_used_percent: u64,
+    /// What takes the most space there, with its size. Empty if unknown.
+    pub largest_disk_user: String,
 }
 
 impl ServiceFacts {
@@ -114,6 +116,7 @@ impl NodeFacts {
             message: node.status.message.clone(),
             is_reachable: manager.map(|manager| manager.reachability == "reachable"),
             disk_used_percent: 0,
+            largest_disk_user: String::new(),
         }
     }
 }

@@ -3,8 +3,11 @@
 use super::{Level, NodeFacts, Problem, Subject};
 
 /// Disk usage thresholds: the first is worth reporting, the second needs an operator.
-const FULL_PERCENT: u64 = 90;
+pub const FULL_PERCENT: u64 = 90;
 const VERY_FULL_PERCENT: u64 = 97;
+/// The remedy for a full disk.
+pub const FULL_DISK_ADVICE: &str = "on that node, `docker system df -v` lists sizes, and `docker system prune` removes \
+    unused data, but not the logs of running containers";
 
 pub(super) fn problems(nodes: &[NodeFacts]) -> Vec<Problem> {
     let mut found: Vec<Problem> = managers(nodes).into_iter().collect();
@@ -82,9 +85,11 @@ fn full(node: &NodeFacts) -> Problem {
             "The disk of {} is {} % full",
             node.name, node.disk_used_percent
         ),
-        why:
-            "remove unused images and containers, on the node's page or with `docker system prune`"
-                .to_owned(),
+        why: match node.largest_disk_user.as_str() {
+            "" => "with a full disk, tasks fail and a manager is read-only".to_owned(),
+            user => format!("the largest part of skep's data is {user}"),
+        },
+        advice: FULL_DISK_ADVICE.to_owned(),
         about: vec![subject(node)],
         check: "disk".to_owned(),
         ..Problem::default()

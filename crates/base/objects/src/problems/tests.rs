@@ -244,6 +244,7 @@ fn nodes_that_are_gone_or_full_are_named() {
         message: String::new(),
         is_reachable,
         disk_used_percent,
+        largest_disk_user: "volume db (9 MiB)".to_owned(),
     };
     let nodes = [
         node("m1", "ready", Some(true), 95),
@@ -266,6 +267,7 @@ fn nodes_that_are_gone_or_full_are_named() {
         "{}",
         found[0].why
     );
+    assert!(found[2].line().ends_with("is volume db (9 MiB)"));
     let two_lost = [
         nodes[0].clone(),
         node("m2", "down", Some(false), 0),

@@ -86,7 +86,7 @@ impl Look {
 
 #[allow(clippy::cast_precision_loss)] // a share of processors needs no 64 bits
 fn shown(node: &NodeLoad) -> Value {
-    let load = node.load.unwrap_or_default();
+    let load = node.load.clone().unwrap_or_default();
     json!({
         "node": node.node_id,
         "cpu": load.nano_cpus as f64 / 1e9,

@@ -106,7 +106,7 @@ impl Engines {
         let state = self.state();
         let loads = state.loads.iter().map(|(node, load)| NodeLoad {
             node_id: node.clone(),
-            load: Some(*load),
+            load: Some(load.clone()),
         });
         loads.collect()
     }

@@ -159,9 +159,6 @@ impl SwarmNode {
             found.extend(self.firewall().await);
         }
         found.sort_by_key(|finding| std::cmp::Reverse(finding.level));
-        // A disk is judged both by its free bytes and by its share.
-        let mut disks = BTreeSet::new();
-        found.retain(|it| it.check != "disk" || disks.insert(it.node.clone()));
         Ok(found)
     }
 }
@@ -181,7 +178,17 @@ fn add_listed(found: &mut Vec<Finding>, problems: impl Iterator<Item = Problem>)
         let is_missing = problem.about.iter().any(|it| it.kind != "nodes")
             && !found.iter().any(|it| it.text.contains(&problem.why));
         if is_missing || !DETAILED_CHECKS.contains(&problem.check.as_str()) {
-            found.push(listed(problem));
+            let mut new = listed(problem);
+            // A disk is judged both by its free bytes and by its share.
+            let is_same = |it: &Finding| it.check == new.check && it.node == new.node;
+            if new.check == "disk"
+                && let Some(at) = found.iter().position(is_same)
+            {
+                let old = found.remove(at);
+                new.level = new.level.max(old.level);
+                new.text = format!("{}; {}", new.text, old.text);
+            }
+            found.push(new);
         }
     }
 }

@@ -17,7 +17,7 @@ pub(super) const TRANSLATE: &str = "this is correct if a router forwards that ad
 
 pub(super) fn disk(name: &str, path: &str, free: u64) -> Finding {
     let text = format!("{} MiB free in {path}", free >> 20);
-    let advice = "with a full disk, tasks fail and a manager is read-only; free space with docker system prune";
+    let advice = skep_objects::problems::FULL_DISK_ADVICE;
     match free {
         ..DISK_PROBLEM_BYTES => Finding::problem("disk", name, text, advice),
         DISK_PROBLEM_BYTES..DISK_WARNING_BYTES => Finding::warning("disk", name, text, advice),
