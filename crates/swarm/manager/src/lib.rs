@@ -62,7 +62,8 @@ pub use orchestrator::rebalance::RebalanceRequest;
 pub use plugin_records::plugin_allocation;
 pub use records::RecordClient;
 pub use service::{
-    Diagnostics, LeaderService, LeaderServices, ReadHooks, Reference, Sessions, Term, WriteHooks,
+    Diagnostics, LeaderService, LeaderServices, LocalManager, ReadHooks, Reference, Sessions, Term,
+    WriteHooks,
 };
 pub use unlock::unlock_key;
 

@@ -43,6 +43,9 @@ pub trait LeaderService:
         Ok(())
     }
 
+    /// Runs on every manager, also without a leader, and is dropped when the manager stops.
+    async fn run_on_manager(&self, _manager: &LocalManager) {}
+
     /// The node whose daemon it restarts. Its tasks run, so it is not down while its host answers.
     fn restarting_node<'a>(&self, _view: &'a View) -> Option<&'a str> {
         None
@@ -183,6 +186,15 @@ pub struct Term {
     pub stop: CancellationToken,
 }
 
+/// What a service has on every manager.
+pub struct LocalManager {
+    /// It may be behind the leader's.
+    pub store: Store,
+    pub node_id: String,
+    /// The diagnosis for an operator, or `None` while this manager has a leader.
+    pub why_leaderless: Box<dyn Fn() -> Option<String> + Send + Sync>,
+}
+
 /// The nodes' sessions with the dispatcher.
 #[derive(Debug, Clone)]
 pub struct Sessions(pub(crate) LeaderPart<Dispatcher>);
@@ -228,6 +240,12 @@ impl Restarts for LeaderServices {
 impl Debug for Term {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Term").finish_non_exhaustive()
+    }
+}
+
+impl Debug for LocalManager {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("LocalManager").finish_non_exhaustive()
     }
 }
 

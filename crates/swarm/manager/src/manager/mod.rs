@@ -37,7 +37,7 @@ pub use crate::leader::seed::NewCluster;
 use crate::leader_part::LateStore;
 use crate::metrics::{self, Counters, MetricFamily};
 use crate::raft::{Health, Quorum, QuorumConfig, QuorumStart, keys};
-use crate::service::LeaderServices;
+use crate::service::{LeaderServices, LocalManager};
 use control::ForwardingControl;
 use leadership::Leadership;
 
@@ -132,7 +132,7 @@ impl Manager {
         let counters = Arc::new(Counters::default());
         tasks.spawn(counters.clone().follow(store.clone(), stop_serving.clone()));
         let forwarding = ForwardingControl::new(control, quorum.clone(), counters.clone());
-        Ok(Self {
+        let manager = Self {
             control: Arc::new(forwarding),
             counters,
             services: config.services,
@@ -147,7 +147,23 @@ impl Manager {
             stop_leading,
             stop_serving,
             tasks,
-        })
+        };
+        manager.spawn_services();
+        Ok(manager)
+    }
+
+    fn spawn_services(&self) {
+        for service in self.services.iter() {
+            let (service, quorum) = (service.clone(), self.quorum.clone());
+            let local = LocalManager {
+                store: self.store.clone(),
+                node_id: self.node_id.clone(),
+                why_leaderless: Box::new(move || quorum.why_leaderless()),
+            };
+            let work = async move { service.run_on_manager(&local).await };
+            let stop = self.stop_leading.clone();
+            self.tasks.spawn(stop.run_until_cancelled_owned(work));
+        }
     }
 
     /// The control API. It forwards requests to the leader.

@@ -121,6 +121,16 @@ impl Quorum {
 }
 
 impl Quorum {
+    /// Why this manager has no leader now. None if it has one.
+    pub(crate) fn why_leaderless(&self) -> Option<String> {
+        let node = self.node()?;
+        let status = node.status().borrow().clone();
+        if status.is_leading || self.remote_leader(&status).is_some() {
+            return None;
+        }
+        Some(self.disk_problem().unwrap_or_else(|| self.diagnosis(node)))
+    }
+
     /// The message for a user while there is no leader.
     fn diagnosis(&self, node: &RaftNode) -> String {
         let own = node.status().borrow().raft_id;
