@@ -5,7 +5,7 @@
 
 import { cachedGet } from "./cache.js";
 import { h } from "./dom.js";
-import { WEBHOOK_LABEL } from "./label-table.js";
+import { ALERT_EMAIL_LABEL, WEBHOOK_LABEL } from "./label-table.js";
 import { swarm } from "./live.js";
 import { problemLine } from "./problems.js";
 import { runDoctor, setWebhook } from "./swarm-forms.js";
@@ -16,10 +16,11 @@ function webhookState() {
   const { data, placeholder } = cachedGet("/swarm");
   if (!data) return placeholder;
   const address = data.Spec.Labels?.[WEBHOOK_LABEL];
-  if (!address) return [badge("soon", "off"), " No webhook is set, so nobody is notified."];
+  const email = data.Spec.Labels?.[ALERT_EMAIL_LABEL];
+  if (!address && !email) return [badge("soon", "off"), " No webhook is set, so nobody is notified."];
   // The rest of the URL is a credential.
-  const host = /\/\/(?:[^/]*@)?([^/?#]*)/.exec(address)?.[1];
-  return [badge("good", "on"), " Alerts are sent to ", h("code", null, host), "."];
+  const host = /\/\/(?:[^/]*@)?([^/?#]*)/.exec(address ?? "")?.[1];
+  return [badge("good", "on"), " Alerts are sent to ", h("code", null, [host, email].filter(Boolean).join(", ")), "."];
 }
 
 /** @param {string} title @param {Problem["level"]} level @param {string} meaning */

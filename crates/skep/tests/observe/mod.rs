@@ -1,5 +1,6 @@
 //! What operators look at: metrics and their page, the doctor, a dump.
 
+mod alerts;
 mod doctor;
 mod dump;
 mod metrics;

@@ -95,6 +95,20 @@ pub(super) fn url(_: &str, value: &str) -> Checked {
     )
 }
 
+pub(super) fn email(_: &str, value: &str) -> Checked {
+    require(value.contains('@'), "an e-mail address")
+}
+
+pub(super) fn smtp_server(_: &str, value: &str) -> Checked {
+    let (scheme, host) = value.split_once("://").unwrap_or_default();
+    require(
+        matches!(scheme, "smtp" | "smtps" | "smtp+insecure")
+            && !host.is_empty()
+            && !host.contains(['@', '/', '?', '#']),
+        "smtp://, smtps:// or smtp+insecure:// and HOST[:PORT]. The login goes in --smtp-secret",
+    )
+}
+
 pub(super) fn acme_server(name: &str, value: &str) -> Checked {
     require(
         value == "off" || url(name, value).is_ok(),

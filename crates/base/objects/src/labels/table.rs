@@ -153,6 +153,14 @@ table! {
     "Alerts", "monitoring.md" {
         WEBHOOK_LABEL = "skep.webhook", [Swarm], url, "webhook", "",
             "Webhook URL for alerts";
+        ALERT_EMAIL_LABEL = "skep.alert-email", [Swarm], email, "alert-email", "",
+            "E-mail addresses for alerts, with commas";
+        SMTP_SERVER_LABEL = "skep.smtp.server", [Swarm], smtp_server, "smtp-server", "",
+            "The mail server: `smtp://HOST[:PORT]` with STARTTLS, `smtps://` with TLS, or `smtp+insecure://` without";
+        SMTP_SECRET_LABEL = "skep.smtp.secret", [Swarm], any, "smtp-secret", "",
+            "The secret with `USER:PASSWORD` for the mail server";
+        SMTP_FROM_LABEL = "skep.smtp.from", [Swarm], email, "smtp-from", "",
+            "The sender's address. The default is the first recipient";
     }
     "Volume backups", "volume-backups.md#scheduled-backups" {
         BACKUP_LABEL = "skep.backup", [Volume], schedule, "", "",

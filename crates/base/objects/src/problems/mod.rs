@@ -10,7 +10,6 @@ pub mod upgrade;
 
 use std::collections::BTreeMap;
 
-pub use crate::WEBHOOK_LABEL;
 use serde::{Deserialize, Serialize};
 
 pub use self::facts::{NodeFacts, ServiceFacts};
@@ -64,7 +63,7 @@ pub const CHECKS: [&str; 11] = [
     "backups",
 ];
 
-/// Whether a problem is shown in red, and sent to the webhook.
+/// Whether a problem is shown in red, and sent as an alert.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Level {
@@ -78,7 +77,7 @@ pub enum Level {
 /// An object that has a problem.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Subject {
-    /// `services`, `nodes`, `volumes`, `networks` or `secrets`, as in the paths of the API.
+    /// `services`, `nodes`, `volumes`, `networks`, `secrets` or `swarm`, as in the paths of the API.
     pub kind: String,
     pub id: String,
     pub name: String,

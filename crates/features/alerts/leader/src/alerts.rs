@@ -87,15 +87,20 @@ impl Changes {
         self.begun.is_empty() && self.over.is_empty()
     }
 
-    /// As it is sent: chats show `text` or `content`, programs read the rest.
-    pub fn message(&self) -> Value {
+    /// A line for each change.
+    pub fn text(&self) -> String {
         let begun = self.begun.iter().map(|it| format!("❌ {}", it.line()));
         let over = self
             .over
             .iter()
             .map(|one| format!("✅ the problem of {} is resolved", one.name));
         let lines: Vec<String> = begun.chain(over).collect();
-        let text = lines.join("\n");
+        lines.join("\n")
+    }
+
+    /// For the webhook: chats show `text` or `content`, programs read the rest.
+    pub fn message(&self) -> Value {
+        let text = self.text();
         json!({ "text": text, "content": text, "problems": self.begun, "over": self.over })
     }
 }

@@ -26,6 +26,7 @@ const SPEC_FLAGS: &str = "
 --acme-email string
 --acme-profile string
 --acme-server string
+--alert-email string
 --autolock
 --backup string
 --backup-keep string
@@ -44,6 +45,9 @@ const SPEC_FLAGS: &str = "
 --max-snapshots uint
 --placement-strategy string
 --schedule-labels string
+--smtp-from string
+--smtp-secret string
+--smtp-server string
 --snapshot-interval uint=10000
 --task-history-limit int=5
 --webhook string";

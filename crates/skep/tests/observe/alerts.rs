@@ -1,0 +1,93 @@
+//! Alerts by e-mail, received by Python's SMTP server.
+
+use std::fs::File;
+use std::time::Duration;
+
+use skep_testkit::{ChildGuard, Cluster, Host, eventually, eventually_within};
+
+use crate::command_line::words;
+
+/// Prints the sender, the recipients and the text of each message. It has no STARTTLS.
+const SERVER: &str = "
+import asyncore, email, smtpd
+class Server(smtpd.SMTPServer):
+    def process_message(self, peer, sender, to, data, **options):
+        text = email.message_from_bytes(data).get_payload(decode=True).decode()
+        print(sender, '>', *to, text, flush=True)
+Server(('0.0.0.0', 2525), None)
+print('listening', flush=True)
+asyncore.loop()";
+
+fn start_server(host: &Host) -> ChildGuard {
+    let server = host
+        .inside("python3")
+        .args(["-Xutf8", "-Wignore", "-c", SERVER])
+        .stdout(File::create(host.dir.join("mail")).unwrap())
+        .spawn();
+    let server = ChildGuard(server.unwrap());
+    await_mail(host, "listening");
+    server
+}
+
+fn containing(text: String, wanted: &str) -> Result<String, String> {
+    if text.contains(wanted) {
+        Ok(text)
+    } else {
+        Err(text)
+    }
+}
+
+fn await_mail(host: &Host, wanted: &str) -> String {
+    eventually_within(Duration::from_secs(120), wanted, || {
+        containing(
+            std::fs::read_to_string(host.dir.join("mail")).unwrap(),
+            wanted,
+        )
+    })
+}
+
+fn send_to(client: &Host, scheme: &str, server: &Host) {
+    let url = format!("--smtp-server={scheme}://{}:2525", server.address);
+    let to = "--alert-email=a@example.com,b@example.com";
+    client.skep(&["swarm", "update", to, &url]).ok();
+}
+
+#[test]
+fn email_needs_tls_by_default_and_is_sent_although_the_webhook_fails() {
+    let mut cluster = Cluster::standard()
+        .start(env!("CARGO_BIN_EXE_skep"))
+        .unwrap();
+    cluster.hosts[4].kill();
+    let (client, server) = (&cluster.hosts[0], &cluster.hosts[3]);
+    let _server = start_server(server);
+    // It does not speak HTTP.
+    let webhook = format!("--webhook=http://{}:2525/", server.address);
+    client.skep(&["swarm", "update", &webhook]).ok();
+    send_to(client, "smtp", server);
+    eventually("the doctor says why no e-mail is sent", || {
+        containing(client.skep(&words("swarm doctor")).stdout, "STARTTLS")
+    });
+    send_to(client, "smtp+insecure", server);
+    let mail = await_mail(server, "host5");
+    assert!(
+        mail.contains("a@example.com > a@example.com b@example.com ❌"),
+        "{mail}"
+    );
+}
+
+#[test]
+fn a_lost_quorum_is_sent_once_and_so_is_its_return() {
+    let mut cluster = Cluster::standard()
+        .start(env!("CARGO_BIN_EXE_skep"))
+        .unwrap();
+    let _server = start_server(&cluster.hosts[3]);
+    send_to(&cluster.hosts[0], "smtp+insecure", &cluster.hosts[3]);
+    cluster.hosts[1].kill();
+    // The survivor has the settings by the time of this alert.
+    await_mail(&cluster.hosts[3], "host2 does not answer");
+    cluster.hosts[2].kill();
+    await_mail(&cluster.hosts[3], "cannot reach 2 of 3");
+    cluster.hosts[1].start().unwrap();
+    let mail = await_mail(&cluster.hosts[3], "the quorum at host1 is resolved");
+    assert_eq!(mail.matches("has lost the quorum").count(), 1, "{mail}");
+}
