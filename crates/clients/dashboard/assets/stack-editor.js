@@ -16,6 +16,8 @@ import { changesOf, planPicture } from "./stack-plan.js";
 import { servicesByStack } from "./swarm.js";
 import { button, operatorButton } from "./ui.js";
 
+const RECHECK_INTERVAL_MS = 3000;
+
 const EXAMPLE_FILE = `services:
   web:
     image: nginx:1.29
@@ -29,7 +31,7 @@ const EXAMPLE_FILE = `services:
  * deployment failed, `kept` is what the swarm has of the file.
  * @typedef {{ name: string, stack: string, file: string, variables: string, prune: boolean, plan: any, mistake: string,
  *   refusal: string, output: string[], kept: string | null, isChanged: boolean, isDeploying: boolean,
- *   atomic: boolean, timer?: ReturnType<typeof setTimeout> }} Editor
+ *   atomic: boolean, isChecking?: boolean, timer?: ReturnType<typeof setTimeout> }} Editor
  */
 
 /**
@@ -63,6 +65,7 @@ function checkLater(editor) {
   editor.timer = setTimeout(async () => {
     const { file: text, stack, variables, prune } = editor;
     const isOld = () => editor.file !== text || editor.stack !== stack || editor.variables !== variables;
+    editor.isChecking = true;
     try {
       const name = nameError(stack, []) ? "new" : stack || "new";
       const plan = text.trim() ? await requestJson("POST", "/stack/plan", { name, text, variables, prune }) : null;
@@ -71,6 +74,8 @@ function checkLater(editor) {
       editor.mistake = errorText(plan?.Error ?? "");
     } catch (error) {
       editor.mistake = error instanceof Error ? error.message : String(error);
+    } finally {
+      editor.isChecking = false;
     }
     redraw();
   }, 350);
@@ -111,12 +116,19 @@ function openEditor(name) {
 /** @param {string} name */
 export function stackEditor(name) {
   const editor = editors.get(name) ?? openEditor(name);
-  // An unedited file is reloaded the next time.
-  const attach = () => ({
-    end: () => {
+  const attach = () => {
+    // The cause of an error may be outside the file, such as a port in use or an election.
+    const recheck = setInterval(() => {
+      const shown = editors.get(name);
+      if (shown?.mistake && !shown.isChecking && !document.hidden) checkLater(shown);
+    }, RECHECK_INTERVAL_MS);
+    const end = () => {
+      clearInterval(recheck);
+      // An unedited file is reloaded the next time.
       if (!editor.isChanged && !editor.isDeploying && editors.get(name) === editor) editors.delete(name);
-    },
-  });
+    };
+    return { end };
+  };
   const warnings = /** @type {string[]} */ (editor.plan?.Warnings ?? []);
   return h(
     "div",
@@ -310,9 +322,10 @@ async function deployStack(editor) {
   try {
     if (name) await refuseOthersChanges(editor);
     const answer = await request("POST", "/stack/deploy", { name: stack, text, variables, prune, atomic });
-    let error = "";
+    let error = "The connection ended before the result arrived. See the stack's releases.";
     const onBytes = splitJsonLines((line) => {
       if (line.say) editor.output.push(line.say);
+      if (line.done) error = "";
       if (line.error) error = line.error;
       redraw();
     });

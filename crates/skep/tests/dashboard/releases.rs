@@ -62,4 +62,13 @@ pub fn history_and_rollback(browser: &Browser, site: &Site) {
     browser.see("Release 4: failed");
     browser.see("says-broken");
     browser.see("Rolled back by release 5.");
+
+    // A failed hook is the editor's result, also if it does not wait for tasks.
+    let mut file = stack_file(&site.image, "three");
+    file["services"]["app"]["deploy"] = json!({"labels": {"skep.pre-deploy": "false"}});
+    browser.click("File");
+    browser.click("Roll back on failure");
+    set(browser, ".code textarea", &file.to_string());
+    browser.click("Deploy");
+    browser.see("Release 6 of stack blog did not succeed");
 }

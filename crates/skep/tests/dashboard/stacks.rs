@@ -73,8 +73,7 @@ pub fn stack(browser: &Browser, site: &Site) {
     a_taken_port_changes_nothing(browser, site);
     browser.click("New stack");
     await_file(browser, &text);
-    // An edit has the file checked again.
-    set(browser, FILE, &text);
+    // The port is free now, and the editor notices that without an edit.
     browser.see("The file is valid.");
     browser.click("Deploy");
     browser.see("shop deployed.");
