@@ -37,11 +37,13 @@ export function domainsView(part) {
 /** @returns {Column<Route>[]} */
 function trafficColumns() {
   const answers = fromNodes("/routes/traffic", POLL_SECONDS);
+  const hasCounters = answers.some(({ data }) => data);
   /** @type {(name: string, counter: string, show?: (sum: number) => Child) => Column<Route>} */
   const column = (name, counter, show = (sum) => sum.toLocaleString("en")) => {
     const by = (/** @type {Route} */ route) =>
       answers.reduce((sum, { data }) => sum + (data?.[route.Backend]?.[counter] ?? 0), 0);
-    return { name, width: "5rem", right: true, wide: true, by, cell: (route) => route.Address && show(by(route)) };
+    const cell = (/** @type {Route} */ route) => route.Address && (hasCounters ? show(by(route)) : "…");
+    return { name, width: "5rem", right: true, wide: true, by, cell };
   };
   return [
     column("Requests", "Requests"),

@@ -21,6 +21,7 @@ import { serviceDomains } from "./service-domains.js";
 import { hasRuns, runsTab } from "./service-runs.js";
 import { settingsTab } from "./service-settings.js";
 import { publishedPorts, taskCountBadge } from "./services.js";
+import { isStopped } from "./stack-switch.js";
 import {
   changedAt,
   isUpdating,
@@ -50,7 +51,7 @@ export function serviceView(id, part) {
     ];
   const name = serviceName(service);
   const { kind } = modeOf(service);
-  const before = service.PreviousSpec;
+  const before = !wasStopped(service) && service.PreviousSpec;
   const base = `#/services/${service.ID}`;
   const stack = service.Spec.Labels?.[STACK_LABEL];
   const parts = /** @type {{ [part: string]: () => Child }} */ ({
@@ -174,8 +175,18 @@ function tasksTab(service) {
   ];
 }
 
+/**
+ * Whether a rollback would only stop the service again.
+ * @param {any} service
+ */
+const wasStopped = (service) => isStopped({ Spec: service.PreviousSpec ?? {} });
+
 /** @param {any} service */
 function versionsTab(service) {
+  if (wasStopped(service)) {
+    const releases = `#/stacks/${encodeURIComponent(service.Spec.Labels?.[STACK_LABEL] ?? "")}/releases`;
+    return emptyMessage("The service was stopped before its last update.", link(releases, "Earlier releases"));
+  }
   const before = service.PreviousSpec;
   if (!before) return emptyMessage("This is the first version.");
   return card(

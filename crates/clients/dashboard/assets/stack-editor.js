@@ -239,6 +239,7 @@ const variablesField = (editor) =>
       oninput: (/** @type {any} */ event) => change(editor, { variables: event.target.value }),
     }),
     h("p", { class: "hint" }, "Same format as an .env file. Refer to them as ${TAG}. They are stored with the stack."),
+    h("p", { class: "hint" }, "All users can read the file and its variables. Keep passwords in external secrets."),
   );
 
 /** @param {Editor} editor */

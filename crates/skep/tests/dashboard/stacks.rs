@@ -144,6 +144,9 @@ fn stop_and_start(browser: &Browser, site: &Site) {
             (now == wanted).then_some(()).ok_or(now)
         });
     }
+    browser.run("location.hash = '#/services/shop_db/versions'", &[]);
+    browser.see("Earlier releases");
+    assert!(!browser.text().contains("Roll back"));
 }
 
 /// All registries are asked at once, and the deployment waits for them.
