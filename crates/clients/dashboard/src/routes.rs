@@ -140,6 +140,12 @@ impl PageRequest {
         path: &RequestPath,
         request: &Parts,
     ) -> Result<(EngineRoute, String), Refusal> {
+        // After a 404, the command line would look among the configs, and find no users.
+        if path.first() == "dashboard" {
+            let text = "users and API keys cannot be managed through the dashboard's port: \
+                        run this command on a manager, or use the Users page";
+            return Err(Refusal::new(StatusCode::FORBIDDEN, text));
+        }
         let route = EngineRoute::find(&request.method, path)
             .ok_or_else(|| Refusal::new(StatusCode::NOT_FOUND, "page not found"))?;
         let allowed = self.require(

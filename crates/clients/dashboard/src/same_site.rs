@@ -11,6 +11,12 @@ pub(crate) enum ForeignRequest {
     /// It was made by another site.
     #[error("cross-site requests are not allowed")]
     Origin,
+    /// It was made by another site, or a proxy has changed its `Host` header.
+    #[error(
+        "cross-site requests are not allowed: the origin does not match the host {0:?}. A reverse proxy must pass \
+         the Host header with its port (nginx: proxy_set_header Host $http_host)"
+    )]
+    Mismatch(String),
 }
 
 /// The names by which a page on this machine alone is asked for.
@@ -48,7 +54,7 @@ pub(crate) fn check(
             let theirs = origin.split_once("://").map(|(_, host)| host);
             (theirs == Some(host))
                 .then_some(())
-                .ok_or(ForeignRequest::Origin)
+                .ok_or_else(|| ForeignRequest::Mismatch(host.to_owned()))
         }
         None if must_be_named => Err(ForeignRequest::Origin),
         None => Ok(()),

@@ -19,6 +19,7 @@ use crate::identity::bearer;
 use crate::page_request::PageRequest;
 use crate::request_path::RequestPath;
 use crate::routes::PageRoute;
+use crate::same_site::ForeignRequest;
 use crate::{assets, responses, same_site, session};
 
 /// How long a client may take to send the head of a request.
@@ -60,6 +61,13 @@ impl Dashboard {
         if let Err(foreign) = checked
             && !is_machine
         {
+            // The page needs its scripts to show this error at the login.
+            if matches!(foreign, ForeignRequest::Mismatch(_)) {
+                let file = assets::file(request.uri().path().trim_start_matches('/'));
+                if file.status().is_success() {
+                    return file;
+                }
+            }
             return responses::refusal(StatusCode::FORBIDDEN, &foreign.to_string());
         }
         let Some(mut path) = RequestPath::parse(request.uri().path()) else {

@@ -144,7 +144,7 @@ fn an_operator_makes_no_administrator(operator: &Session<'_>) {
     for (path, body, expected) in [
         ("/api/configs/%63reate", administrator_spec(), 403),
         ("/api/secrets/%63reate", account, 403),
-        ("/api/dashboard/configs/create", administrator_spec(), 404),
+        ("/api/dashboard/configs/create", administrator_spec(), 403),
         (
             "/api/configs/%63reate",
             json!({"Name": "plain", "Data": "eA=="}),

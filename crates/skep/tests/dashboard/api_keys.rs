@@ -48,6 +48,11 @@ fn an_operators_key_builds_and_deploys_until_it_is_removed() {
         });
     };
     expect(&viewer, "build .", "requires the operator role");
+    expect(
+        &viewer,
+        "dashboard user ls",
+        "run this command on a manager",
+    );
     run(
         &operator,
         "stack deploy --build --detach=false -c stack.yml shop",

@@ -190,6 +190,7 @@ async fn a_request_reaches_the_engine_only_with_its_role_and_in_one_spelling() {
             for sent in spellings(&format!("/{prefix}/{path}")) {
                 for role in ROLES {
                     let expected = match needed {
+                        None if path.starts_with("dashboard/") => (403, vec![]),
                         None => (404, vec![]),
                         Some(needed) if role < needed => (refusal(route), vec![]),
                         Some(_) => (200, vec![format!("{method} {path}")]),
@@ -215,7 +216,7 @@ async fn a_stream_needs_the_role_of_its_route_and_skips_no_filter() {
         for sent in spellings(&format!("/stream/{path}")) {
             for role in ROLES {
                 let expected = match needed.map(|role| if is_filtered { Admin } else { role }) {
-                    None => 404,
+                    None => 403,
                     Some(needed) if role < needed => refusal(route),
                     // The request is allowed, but is no websocket.
                     Some(_) => 400,
@@ -321,5 +322,28 @@ async fn the_engine_gets_neither_a_body_nor_unreviewed_parameters_from_a_viewer(
         let body = axum::body::to_bytes(answer.await.into_body(), usize::MAX).await;
         let received: Value = serde_json::from_slice(&body.unwrap()).unwrap();
         assert_eq!(received, expected, "{role}");
+    }
+}
+
+#[tokio::test]
+async fn behind_a_proxy_that_drops_the_port_the_page_loads_and_gets_the_reason() {
+    for (method, path, status, text) in [
+        ("GET", "/main.js", 200, "loadSession"),
+        ("POST", "/session", 403, "$http_host"),
+        ("GET", "/stream/services/main.js", 403, "$http_host"),
+    ] {
+        let request = Request::builder()
+            .method(method)
+            .uri(path)
+            .header(header::HOST, "swarm.test")
+            .header(header::ORIGIN, "https://swarm.test:9443")
+            .body(Body::empty());
+        let dashboard = Fixture::new().dashboard;
+        let answer = dashboard
+            .answer([127, 0, 0, 1].into(), request.unwrap())
+            .await;
+        assert_eq!(answer.status().as_u16(), status, "{path}");
+        let body = axum::body::to_bytes(answer.into_body(), usize::MAX).await;
+        assert!(String::from_utf8_lossy(&body.unwrap()).contains(text));
     }
 }
