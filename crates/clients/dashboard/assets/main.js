@@ -33,7 +33,7 @@ import { serviceView } from "./service.js";
 import { servicesView } from "./services.js";
 import { stacksView, stackView } from "./stacks.js";
 import { button, emptyMessage, isAllowed, resetUi, setRole, ui } from "./ui.js";
-import { usersView, loginPage } from "./users.js";
+import { changePassword, usersView, loginPage } from "./users.js";
 import { volumesView } from "./volumes.js";
 import { start } from "./watch.js";
 
@@ -151,6 +151,7 @@ function draw() {
           name === "" && wrong > 0 && h("span", { class: "wrong-count", title: plural(wrong, "problem") }, wrong),
         ),
       ),
+      session.password && button("Change password", () => changePassword(loadSession), { kind: "plain small" }),
     ),
     swarm.connectionError && lostMessage(session.team),
     h(

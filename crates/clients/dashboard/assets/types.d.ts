@@ -62,6 +62,7 @@ interface Column<T> {
 interface Session {
   name: string | null;
   role: "looks" | "operates" | "administers" | null;
+  password: boolean;
   team: boolean;
   people: boolean;
   provider: boolean;

@@ -68,6 +68,32 @@ function editUser(user) {
   });
 }
 
+/**
+ * Lets users change their own password.
+ * @param {() => void} onLoggedOut
+ */
+export function changePassword(onLoggedOut) {
+  const clear = () => setUi({ oldPassword: "", newPassword: "", confirmation: "" });
+  clear();
+  const field = { type: "password", autocomplete: "new-password", required: true };
+  openDialog({
+    title: "Change password",
+    verb: "Save",
+    content: () => [
+      formField("Current password", "oldPassword", { ...field, autocomplete: "current-password" }),
+      formField("New password", "newPassword", field, "At least 8 characters."),
+      formField("Confirm new password", "confirmation", field),
+      h("p", null, "All your sessions will end. Log in again with the new password."),
+    ],
+    act: async () => {
+      if (ui.newPassword !== ui.confirmation) throw new Error("The passwords do not match.");
+      await requestJson("POST", "/session/password", { password: ui.oldPassword, new_password: ui.newPassword });
+      clear();
+      onLoggedOut();
+    },
+  });
+}
+
 /** Creates an API key, and shows it once. */
 function addApiKey() {
   setUi({ name: "", role: "operates" });

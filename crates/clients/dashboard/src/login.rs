@@ -92,6 +92,14 @@ impl Login {
         Err(LoginError::WrongPassword)
     }
 
+    /// Hashes a new password.
+    pub(crate) async fn hash(&self, password: String) -> Result<String, CliError> {
+        let _permit = self.hashing.acquire().await;
+        tokio::task::spawn_blocking(move || passwords::hash(&password))
+            .await
+            .map_err(|error| CliError::new(error.to_string()))?
+    }
+
     /// Takes the same time for an unknown user.
     async fn is_password_of(&self, user: Option<&User>, password: String) -> bool {
         const DUMMY_HASH: &str = "$argon2id$v=19$m=19456,t=2,p=1$c2tlcC1ub2JvZHktc2FsdA$\

@@ -1,4 +1,4 @@
-//! `/session`: the current user, password login and logout. `/oidc`: single sign-on.
+//! `/session`: the current user, password login, password change and logout. `/oidc`: single sign-on.
 
 use std::net::IpAddr;
 
@@ -16,12 +16,18 @@ use crate::identity::cookie;
 use crate::login::{Login, LoginError};
 use crate::responses::{self, body, data};
 use crate::team::{SESSION_COOKIE, SESSION_LIFETIME, Team};
-use crate::users::User;
+use crate::users::{self, User};
 
 #[derive(Deserialize)]
 struct Credentials {
     name: String,
     password: String,
+}
+
+#[derive(Deserialize)]
+struct PasswordChange {
+    password: String,
+    new_password: String,
 }
 
 /// The cookie that holds the state of a single sign-on until the callback.
@@ -36,6 +42,12 @@ pub(crate) async fn route(dashboard: Dashboard, from: IpAddr, request: Request<B
         (&Method::POST, "/session", Access::Team(team)) => {
             match body(Request::new(content)).await {
                 Ok(credentials) => log_in_with_password(&dashboard, team, from, credentials).await,
+                Err(refusal) => refusal.into_response(),
+            }
+        }
+        (&Method::POST, "/session/password", Access::Team(team)) => {
+            match body(Request::new(content)).await {
+                Ok(change) => change_password(&dashboard, team, from, &parts, change).await,
                 Err(refusal) => refusal.into_response(),
             }
         }
@@ -62,9 +74,14 @@ async fn session_info(dashboard: &Dashboard, request: &Parts) -> Response {
         Access::Team(team) => team.users().await.map_or(true, |users| !users.is_empty()),
         Access::Link(_) => true,
     };
+    let user = match (&dashboard.0.access, &identity) {
+        (Access::Team(team), Some(identity)) => team.user(&identity.name).await,
+        _ => None,
+    };
     let said = json!({
         "name": identity.as_ref().map(|identity| &identity.name),
         "role": identity.as_ref().map(|identity| identity.role),
+        "password": user.is_some_and(|user| user.password.is_some()),
         "team": is_team,
         "people": has_users,
         "provider": dashboard.0.login.provider.is_some(),
@@ -86,15 +103,7 @@ async fn log_in_with_password(
         Ok(user) => user,
         Err(error) => {
             dashboard.audit(&name, from, "tried to log in", &error.to_string());
-            return match error {
-                LoginError::TooManyTries(_) => {
-                    responses::refusal(StatusCode::TOO_MANY_REQUESTS, &error.to_string())
-                }
-                LoginError::WrongPassword => {
-                    responses::refusal(StatusCode::UNAUTHORIZED, &error.to_string())
-                }
-                LoginError::Managers(error) => responses::failure(&error),
-            };
+            return login_refusal(&error);
         }
     };
     dashboard.audit(&user.name, from, "logged in", "done");
@@ -102,6 +111,51 @@ async fn log_in_with_password(
         Ok(cookie) => ([(header::SET_COOKIE, cookie)], axum::Json(json!({}))).into_response(),
         Err(error) => responses::failure(&error),
     }
+}
+
+fn login_refusal(error: &LoginError) -> Response {
+    match error {
+        LoginError::TooManyTries(_) => {
+            responses::refusal(StatusCode::TOO_MANY_REQUESTS, &error.to_string())
+        }
+        LoginError::WrongPassword => {
+            responses::refusal(StatusCode::UNAUTHORIZED, &error.to_string())
+        }
+        LoginError::Managers(error) => responses::failure(error),
+    }
+}
+
+/// Checks the current password like a login, so that a session alone can neither replace nor guess it.
+async fn change_password(
+    dashboard: &Dashboard,
+    team: &Team,
+    from: IpAddr,
+    request: &Parts,
+    change: PasswordChange,
+) -> Response {
+    let Some(identity) = team.identity(&request.headers).await else {
+        return responses::refusal(StatusCode::UNAUTHORIZED, "sign in first");
+    };
+    let (login, name) = (&dashboard.0.login, &identity.name);
+    let audit = |result: &str| dashboard.audit(name, from, "changed their password", result);
+    if let Err(error) = login
+        .user(team, from, &name.to_lowercase(), change.password)
+        .await
+    {
+        audit(&format!("failed: {error}"));
+        return login_refusal(&error);
+    }
+    let hash = match login.hash(change.new_password).await {
+        Ok(hash) => hash,
+        Err(error) => return responses::refusal(StatusCode::BAD_REQUEST, &error.message),
+    };
+    if let Err(error) = users::change(&team.client, name, |user| user.password = Some(hash)).await {
+        audit(&format!("failed: {}", error.message));
+        return responses::failure(&error);
+    }
+    team.forget();
+    audit("done");
+    log_out(dashboard)
 }
 
 async fn session(dashboard: &Dashboard, team: &Team, user: &User) -> Result<HeaderValue, CliError> {

@@ -9,10 +9,10 @@ use skep_client::CliError;
 use skep_objects::api::role::Role;
 
 use crate::access::Access;
+use crate::api_keys;
 use crate::page_request::PageRequest;
 use crate::responses::{self, body, data};
 use crate::users::{self, User};
-use crate::{api_keys, passwords};
 
 /// The body of a request that creates, updates or removes a user.
 #[derive(Deserialize)]
@@ -90,14 +90,7 @@ fn audit_event(method: &Method, asked: &Change) -> String {
 async fn change(page_request: &PageRequest, asked: Change) -> Result<Value, CliError> {
     let client = &page_request.dashboard.0.client;
     let password = match asked.password {
-        Some(password) => {
-            let hashed = tokio::task::spawn_blocking(move || passwords::hash(&password));
-            Some(
-                hashed
-                    .await
-                    .map_err(|error| CliError::new(error.to_string()))??,
-            )
-        }
+        Some(password) => Some(page_request.dashboard.0.login.hash(password).await?),
         None => None,
     };
     if asked.is_new {

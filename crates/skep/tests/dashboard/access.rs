@@ -116,6 +116,7 @@ fn no_user_gets_beyond_their_role() {
         users_are_not_among_the_configs(manager);
     }
     users_are_not_changed_as_configs(host);
+    a_password_change_needs_the_old_one_and_ends_all_sessions(&operator, &cluster.hosts[1]);
 
     // Users and the signing key are the same at another manager, and a removal there ends a session here.
     let other = &cluster.hosts[1];
@@ -130,6 +131,30 @@ fn no_user_gets_beyond_their_role() {
         (status == 401).then_some(()).ok_or(text)
     });
     an_unreadable_user_is_reported(host);
+}
+
+fn a_password_change_needs_the_old_one_and_ends_all_sessions(bob: &Session<'_>, other: &Host) {
+    const NEW: &str = "battery staple";
+    let elsewhere = Session::log_in(other, "bob");
+    for (old, new, expected) in [
+        ("wrong horse", NEW, 401),
+        (PASSWORD, "short", 400),
+        (PASSWORD, NEW, 204),
+        // There is no session now.
+        (NEW, PASSWORD, 401),
+    ] {
+        let change = json!({"password": old, "new_password": new});
+        let (status, text) = bob.send("POST", "/session/password", &change);
+        assert_eq!(status, expected, "{change}: {text}");
+    }
+    eventually("the other session ends", || {
+        let (status, text) = elsewhere.get("/session");
+        (status == 401).then_some(()).ok_or(text)
+    });
+    for (password, expected) in [(PASSWORD, 401), (NEW, 200)] {
+        let credentials = json!({"name": "bob", "password": password});
+        assert_eq!(elsewhere.send("POST", "/session", &credentials).0, expected);
+    }
 }
 
 fn administrator_spec() -> Value {

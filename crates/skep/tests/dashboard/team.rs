@@ -74,6 +74,13 @@ pub fn a_team(browser: &Browser, site: &Site) {
     log_in(browser, "ann", PASSWORD);
     browser.see("ann");
     as_a_viewer(browser);
+    browser.click("Change password");
+    browser.fill("oldPassword", PASSWORD);
+    browser.fill("newPassword", "battery staple");
+    browser.fill("confirmation", "battery staple");
+    browser.click("Save");
+    browser.see("Password");
+    log_in(browser, "ann", "battery staple");
     browser.click("ann · Log out");
     browser.see("Password");
     log_in(browser, "bob", PASSWORD);
