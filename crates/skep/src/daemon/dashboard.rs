@@ -4,7 +4,7 @@
 //! Its API requests stay inside this process.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,6 +23,10 @@ use crate::settings::config::{Config, DashboardConfig, ProviderConfig};
 
 /// How often a node checks whether it has become a manager, or has users.
 const ROLE_CHECK_PERIOD: Duration = Duration::from_secs(2);
+
+/// Where the reverse proxy reaches a dashboard with a domain. The proxy outlives the daemon, so the port is privileged:
+/// no other user of the host may take it over and receive passwords.
+pub(super) const PROXY_BACKEND: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 290);
 
 /// Why there can be no dashboard.
 #[derive(Debug, thiserror::Error)]
@@ -52,6 +56,10 @@ pub async fn spawn(
     let address = settings.address;
     // What cannot be served is reported now.
     drop(listen(address).await?);
+    let has_domain = settings.domain.is_some();
+    if has_domain {
+        drop(listen(PROXY_BACKEND).await?);
+    }
     let security = security(&settings, config, node)?;
     let proxies = &config.engine.registries.proxies;
     let provider = settings.provider.as_ref();
@@ -63,13 +71,19 @@ pub async fn spawn(
         .map_err(|error| DashboardError::File(path.display().to_string(), error))?;
     let client = server::client(api);
     let team = Arc::new(Team::new(client));
-    let sign_in = Login::new(provider, !matches!(security, Security::None));
+    let sign_in = Login::new(provider, has_domain || !matches!(security, Security::None));
     let proxies = TrustedProxies::new(settings.proxies);
     let dashboard = Dashboard::of_team(team.clone(), sign_in, Some(audit), proxies);
     let api = api.clone();
     tokio::spawn(stop.run_until_cancelled_owned(async move {
-        await_manager_and_users(&api, &team, address).await;
+        await_manager_and_users(&api, &team, address, has_domain).await;
+        let serve_proxy = async {
+            if has_domain {
+                keep_serving(PROXY_BACKEND, &dashboard, &Security::None).await;
+            }
+        };
         tokio::join!(
+            serve_proxy,
             keep_serving(address, &dashboard, &security),
             team.follow_changes()
         )
@@ -131,11 +145,12 @@ fn provider_of(settings: &ProviderConfig, proxies: &Proxies) -> Result<Provider,
 }
 
 /// Waits until this node is a manager, and until it has a user, if other hosts can connect.
-async fn await_manager_and_users(api: &Api, team: &Team, address: SocketAddr) {
+async fn await_manager_and_users(api: &Api, team: &Team, address: SocketAddr, has_domain: bool) {
+    let is_local = address.ip().is_loopback() && !has_domain;
     let mut is_logged = false;
     loop {
         if api.manager().is_ok() {
-            if address.ip().is_loopback() || team.users().await.is_ok_and(|all| !all.is_empty()) {
+            if is_local || team.users().await.is_ok_and(|all| !all.is_empty()) {
                 return;
             }
             if !is_logged {

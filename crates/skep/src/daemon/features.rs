@@ -11,6 +11,7 @@ use tokio_util::sync::CancellationToken;
 use super::program::OwnProgram;
 use crate::http::{Api, server};
 use crate::observe::Facts;
+use crate::settings::config::Config;
 
 /// The features with routes. They check a spec in this order. Images come last, because resolving one may copy it.
 pub const ALL: &[&dyn Feature] = &[
@@ -53,15 +54,20 @@ pub fn register(facts: &Arc<Facts>) -> (Setup, Arc<OwnProgram>) {
 }
 
 /// The services that run on the leader, and those that run on every node of a swarm.
-pub fn in_swarm(setup: &Setup) -> Features {
+pub fn in_swarm(setup: &Setup, config: &Config) -> Features {
+    let domain = config
+        .dashboard
+        .as_ref()
+        .and_then(|it| it.domain.as_deref());
+    let dashboard = domain.map(|it| (it, super::dashboard::PROXY_BACKEND));
     Features::new(
         setup.supervisor.clone(),
         setup.leader.clone(),
         vec![
-            ("volume replication", skep_replication_node::start),
-            ("local volumes", skep_local_data_node::start),
-            ("reverse proxy", skep_proxy_node::start),
-            ("image exchange", skep_images_node::start),
+            ("volume replication", Arc::new(skep_replication_node::start)),
+            ("local volumes", Arc::new(skep_local_data_node::start)),
+            ("reverse proxy", skep_proxy_node::service(dashboard)),
+            ("image exchange", Arc::new(skep_images_node::start)),
         ],
     )
 }

@@ -221,7 +221,7 @@ async fn daemon(
         prefer_local_images: config.prefer_local_images,
         extras: config.service_extras.clone(),
         engine: local_engine.clone(),
-        features: features::in_swarm(&setup),
+        features: features::in_swarm(&setup, &config),
     };
     let swarm = log_phase("swarm node", assembly.open(&engine)).await;
     let build = log_phase("build cache", builder::open(&engine, &facts)).await?;

@@ -14,7 +14,7 @@ mod releases;
 mod runs;
 mod stacks;
 mod stateful;
-mod team;
+pub mod team;
 mod viewer;
 
 use std::io::{BufRead as _, BufReader};

@@ -4,6 +4,7 @@
 mod acme;
 mod certificates;
 mod containers;
+mod dashboard;
 mod differential;
 mod django;
 mod failures;

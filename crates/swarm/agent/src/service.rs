@@ -47,10 +47,11 @@ pub trait NodeService: Send + Sync + 'static {
 }
 
 /// Starts a node service.
-pub type StartNodeService = fn(&ServiceContext<'_>, StatusHandle) -> Arc<dyn NodeService>;
+pub type StartNodeService =
+    Arc<dyn Fn(&ServiceContext<'_>, StatusHandle) -> Arc<dyn NodeService> + Send + Sync>;
 
 /// The node services of a daemon, with what `swarm doctor` and the log call them.
-#[derive(Debug, Clone, Default)]
+#[derive(Clone, Default)]
 pub struct NodeServices {
     pub supervisor: Supervisor,
     /// Names and constructors, in the order in which the services stop.
@@ -75,6 +76,12 @@ pub struct ManagerSession {
 /// The services of one agent. A cheap clone.
 #[derive(Clone, Default)]
 pub(crate) struct RunningServices(Arc<[(Arc<dyn NodeService>, StatusHandle)]>);
+
+impl Debug for NodeServices {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("NodeServices")
+    }
+}
 
 impl Debug for ServiceContext<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {

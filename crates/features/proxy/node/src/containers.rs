@@ -1,7 +1,7 @@
 //! Watches this node's running containers that have routing labels and belong to no service.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use skep_engine::{Engine, ListOptions};
 use skep_routes::RoutedContainer;
@@ -13,6 +13,14 @@ use tokio::sync::watch;
 pub(super) struct Containers(BTreeMap<String, (RoutedContainer, Option<IpAddr>)>);
 
 impl Containers {
+    /// The dashboard is routed like a container on the host's network, under a name that none can have.
+    pub fn of_dashboard((domain, address): (&str, SocketAddr)) -> Self {
+        let labels = BTreeMap::from([(skep_objects::HTTP_LABEL.to_owned(), domain.to_owned())]);
+        let routed = RoutedContainer::new("skep/dashboard", &labels, Some(address.port()));
+        let entry = routed.map(|it| (it.id(), (it, Some(address.ip()))));
+        Self(entry.into_iter().collect())
+    }
+
     /// For the leader, as JSON. Replicas appear once.
     pub fn report(&self) -> String {
         let by_name: BTreeMap<_, _> = self.0.values().map(|(it, _)| (&it.name, it)).collect();
@@ -29,11 +37,15 @@ impl Containers {
     }
 }
 
-/// Publishes them until the engine stops.
-pub(super) async fn run(engine: &Engine, published: &watch::Sender<Option<Containers>>) {
+/// Publishes them, together with the `fixed` ones, until the engine stops.
+pub(super) async fn run(
+    engine: &Engine,
+    fixed: &Containers,
+    published: &watch::Sender<Option<Containers>>,
+) {
     loop {
         let (_, mut events) = engine.events().subscribe();
-        let mut known = Containers::default();
+        let mut known = fixed.clone();
         for listed in engine
             .list(&ListOptions::default())
             .await

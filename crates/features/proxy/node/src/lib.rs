@@ -17,10 +17,11 @@ mod process;
 mod tables;
 
 use std::convert::Infallible;
+use std::net::SocketAddr;
 use std::sync::{Arc, Weak, mpsc};
 use std::time::Duration;
 
-use skep_agent::{Executor, ManagerSession, NodeService, ServiceContext};
+use skep_agent::{Executor, ManagerSession, NodeService, ServiceContext, StartNodeService};
 use skep_async_trait::async_trait;
 use skep_middleware::table::Certificate;
 use skep_objects::skep_v1::{EndpointsMessage, FrontAck, FrontCertificate, FrontState};
@@ -62,8 +63,20 @@ struct Subscription {
     acks: tokio::sync::mpsc::Sender<FrontAck>,
 }
 
-/// Starts the node service. The proxy process starts when the first service has a domain.
-pub fn start(context: &ServiceContext<'_>, status: StatusHandle) -> Arc<dyn NodeService> {
+/// The node service. `dashboard` is the domain of this daemon's dashboard, and the address of its plain HTTP port.
+pub fn service(dashboard: Option<(&str, SocketAddr)>) -> StartNodeService {
+    let fixed = dashboard.map(Containers::of_dashboard).unwrap_or_default();
+    Arc::new(move |context: &ServiceContext<'_>, status: StatusHandle| {
+        start(context, status, fixed.clone())
+    })
+}
+
+/// The proxy process starts with the first route.
+fn start(
+    context: &ServiceContext<'_>,
+    status: StatusHandle,
+    fixed: Containers,
+) -> Arc<dyn NodeService> {
     let config = context.engine.config();
     let log = config.data_root.join("front/access.log");
     let (serves, served) = watch::channel(Served::default());
@@ -83,7 +96,7 @@ pub fn start(context: &ServiceContext<'_>, status: StatusHandle) -> Arc<dyn Node
     tokio::spawn(async move {
         tokio::select! {
             () = apply_containers(weak, publisher.subscribe()) => {}
-            () = containers::run(&engine, &publisher) => {}
+            () = containers::run(&engine, &fixed, &publisher) => {}
             () = alive.closed() => {}
         }
     });

@@ -3,6 +3,8 @@
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
+use skep_objects::labels::routes::ascii_domain;
+
 use super::ConfigError;
 use super::value::wrong;
 use crate::settings::flags::FlagValues;
@@ -11,6 +13,8 @@ use crate::settings::flags::FlagValues;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DashboardConfig {
     pub address: SocketAddr,
+    /// The domain at which this node's reverse proxy serves it too.
+    pub domain: Option<String>,
     /// Certificate and key; this node's own without them.
     pub certificate: Option<(PathBuf, PathBuf)>,
     /// Trusted proxies, besides those on this machine, whose forwarded client addresses are accepted.
@@ -29,8 +33,9 @@ pub struct ProviderConfig {
 }
 
 pub(super) fn dashboard(given: &FlagValues) -> Result<Option<DashboardConfig>, ConfigError> {
-    const OTHERS: [&str; 6] = [
+    const OTHERS: [&str; 7] = [
         "dashboard-cert",
+        "dashboard-domain",
         "dashboard-key",
         "dashboard-oidc-client",
         "dashboard-oidc-issuer",
@@ -51,6 +56,9 @@ pub(super) fn dashboard(given: &FlagValues) -> Result<Option<DashboardConfig>, C
         let reason = format!("{address}: want an address and a port, such as 192.0.2.1:8443");
         wrong("dashboard", reason)
     })?;
+    let domain = given.value("dashboard-domain").filter(|it| !it.is_empty());
+    let domain = domain.as_deref().map(ascii_domain).transpose();
+    let domain = domain.map_err(|reason| wrong("dashboard-domain", reason))?;
     let proxies = given.list("dashboard-proxy");
     let proxies = proxies.iter().map(|text| {
         let reason = format!("{text}: want the address of a proxy, such as 192.0.2.1");
@@ -86,6 +94,7 @@ pub(super) fn dashboard(given: &FlagValues) -> Result<Option<DashboardConfig>, C
     };
     Ok(Some(DashboardConfig {
         address,
+        domain,
         certificate,
         proxies,
         provider,
@@ -114,6 +123,8 @@ mod tests {
         assert_eq!(config.provider.unwrap().secret, None);
         for (line, reason) in [
             ("--dashboard 8443", "want an address and a port"),
+            ("--dashboard-domain a.test", "requires --dashboard"),
+            ("--dashboard :1 --dashboard-domain a/b", "invalid domain"),
             ("--dashboard-cert c", "requires --dashboard"),
             ("--dashboard-proxy 192.0.2.1", "requires --dashboard"),
             ("--dashboard :1 --dashboard-proxy x", "want the address"),

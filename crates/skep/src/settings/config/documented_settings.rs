@@ -19,6 +19,7 @@ const NOT_IN_FILE: &[&str] = &[
     "config-file",
     "dashboard",
     "dashboard-cert",
+    "dashboard-domain",
     "dashboard-key",
     "dashboard-oidc-client",
     "dashboard-oidc-issuer",

@@ -134,7 +134,12 @@ pub const FLAGS: &[Flag] = &[
         Value,
         "The dashboard's certificate (default: this node's own)",
     ),
-    applied("dashboard-key", Value, "The key of that certificate"),
+    applied(
+        "dashboard-domain",
+        Value,
+        "Domain at which the reverse proxy serves the dashboard, with an automatic certificate",
+    ),
+    applied("dashboard-key", Value, "The key of --dashboard-cert"),
     applied(
         "dashboard-oidc-client",
         Value,
