@@ -29,4 +29,6 @@ fn every_manager_serves_the_dashboard_at_its_domain() {
         let plain = Request::new("http://swarm.test/").send(manager);
         assert_eq!(plain.headers["location"], "https://swarm.test/");
     }
+    let routes = cluster.hosts[0].api("GET", "/routes", None).unwrap().json();
+    assert_eq!(routes.as_array().unwrap().len(), 1, "{routes}");
 }

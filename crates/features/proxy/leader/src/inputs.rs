@@ -33,7 +33,10 @@ impl Sites {
     }
 
     pub fn addresses(&self) -> Vec<Address> {
-        self.all().flat_map(Routing::addresses).collect()
+        // Several nodes may have the same route, such as that of the dashboard.
+        let mut seen = BTreeSet::new();
+        let all = self.all().flat_map(Routing::addresses);
+        all.filter(|it| seen.insert(it.clone())).collect()
     }
 }
 
