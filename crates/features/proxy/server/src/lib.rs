@@ -11,6 +11,7 @@
 //! - `requests` - HTTP on one connection; `exchange` - one request; `streams` - what is not HTTP.
 //! - `proxy` - forwarding to a service's tasks.
 //! - `shared` - the table, ready to be used; `services`, `routes`, `certificates` - its parts.
+//! - `failure` - why a request got no response.
 //! - `responses` - what middlewares do to a response.
 //! - `response_body`, `record`, `metrics`, `pool`, `http2_connection`, `request_body`, `trust`, `idle`
 
@@ -18,6 +19,7 @@ mod certificates;
 mod connection;
 mod control;
 mod exchange;
+mod failure;
 #[doc(hidden)]
 pub mod fuzz;
 mod health;

@@ -1,6 +1,5 @@
 //! Forwards requests to tasks, and retries with another task if one does not respond.
 
-use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -11,8 +10,9 @@ use http::{HeaderValue, Request, Response, StatusCode, Uri, Version, header};
 use hyper::body::{Body as _, Incoming};
 use skep_middleware::table::{AuthOptions, Scheme};
 
+use crate::failure::{Failure, task_lost};
 use crate::pool::{self, Pool, PooledConnection, SendError, Upstream};
-use crate::request_body::{RequestBody, RequestBodyError};
+use crate::request_body::RequestBody;
 use crate::response_body::ResponseBody;
 use crate::services::{Service, TASK_WAIT_TIMEOUT, Task, Wait};
 use crate::shared::Shared;
@@ -23,8 +23,6 @@ const MAX_CONNECTS: usize = 5;
 const CONNECT_RETRY_DELAY: Duration = Duration::from_millis(50);
 /// A smaller body fits into any receive window.
 const UPLOAD_BYTES: u64 = 16 << 10;
-/// How often a request without a response checks whether its task is lost.
-const LOSS_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Failed checks before a request that cannot be repeated is given up.
 const LOSS_CHECKS: u32 = 5;
 
@@ -85,17 +83,18 @@ impl Proxy {
         self.pool.sweep(|address| known.contains(address));
     }
 
-    /// The response of one of the service's tasks, or an error status.
+    /// The response of one of the service's tasks.
     pub async fn send(
         &self,
         service: &Arc<Service>,
         mut request: Request<RequestBody>,
         options: &SendOptions<'_>,
-    ) -> Result<Sent, StatusCode> {
+    ) -> Result<Sent, Failure> {
         let is_grpc = is_grpc(&request);
         let copy = Copy::of(&request);
         let mut tried: Vec<SocketAddr> = Vec::new();
         let (mut seen, mut refused_at) = (0, None);
+        let mut failure: Option<Failure> = None;
         let is_upload = request
             .body()
             .size_hint()
@@ -115,11 +114,11 @@ impl Proxy {
                     tried.clear();
                     continue;
                 }
-                if is_unhealthy {
-                    return Err(StatusCode::SERVICE_UNAVAILABLE);
-                }
+                let failure = failure
+                    .filter(|_| !is_unhealthy)
+                    .ok_or_else(Failure::no_task)?;
                 service.note_unreachable();
-                return Err(StatusCode::BAD_GATEWAY);
+                return Err(failure);
             };
             if is_grpc && task.upstream.scheme == Scheme::Http {
                 task.upstream.scheme = Scheme::H2c;
@@ -145,14 +144,7 @@ impl Proxy {
                 Err(error) => error,
             };
             tried.push(address);
-            if let Some(RequestBodyError::TooLarge) = error.cause().downcast_ref() {
-                return Err(StatusCode::PAYLOAD_TOO_LARGE);
-            }
-            tracing::debug!(
-                service.name = %service.name,
-                error = &error as &dyn std::error::Error,
-                "request to a task failed"
-            );
+            failure = Some(Failure::of(&error));
             request = match (error, &copy) {
                 (SendError::Connect { request, .. }, _) => {
                     failing.add(address);
@@ -167,24 +159,25 @@ impl Proxy {
                     }
                     copy.request()
                 }
-                _ => return Err(StatusCode::BAD_GATEWAY),
+                (error, _) => return Err(Failure::of(&error)),
             };
         }
     }
 
     /// The service once it has a task: a newer one of its name, if the table changes meanwhile.
-    async fn ready(&self, service: &Arc<Service>) -> Result<Arc<Service>, StatusCode> {
+    async fn ready(&self, service: &Arc<Service>) -> Result<Arc<Service>, Failure> {
         let mut service = Arc::clone(service);
         loop {
             if service.spec.has_no_port {
-                return Err(StatusCode::BAD_GATEWAY);
+                let reason = "no label names a port, and the image exposes none";
+                return Err(Failure::bad_gateway(None, reason));
             }
             match service.wait_for_task().await {
                 Wait::Ready => return Ok(service),
-                Wait::TooLong => return Err(StatusCode::SERVICE_UNAVAILABLE),
+                Wait::TooLong => return Err(Failure::no_task()),
                 Wait::Retired => {
                     let newer = self.service(&service.name);
-                    service = newer.ok_or(StatusCode::SERVICE_UNAVAILABLE)?;
+                    service = newer.ok_or_else(Failure::no_task)?;
                 }
             }
         }
@@ -192,14 +185,14 @@ impl Proxy {
 
     /// A TCP connection to one of the service's tasks.
     pub async fn connect(&self, service: &Arc<Service>) -> std::io::Result<tokio::net::TcpStream> {
-        let none = |status: StatusCode| std::io::Error::other(format!("no task: {status}"));
+        let none = |failure: Failure| std::io::Error::other(failure.reason);
         let service = self.ready(service).await.map_err(none)?;
         let mut tried = Vec::new();
         loop {
             let task = service.pick(&self.shared.failing, None, &tried);
             let Some(task) = task else {
                 service.note_unreachable();
-                return Err(none(StatusCode::BAD_GATEWAY));
+                return Err(none(Failure::no_task()));
             };
             let address = task.upstream.address;
             match pool::open(address).await {
@@ -305,24 +298,6 @@ impl Proxy {
             }
         }
         Err(cause)
-    }
-}
-
-/// Returns when a task has left its service and has not answered this many connection attempts in a row. A task that is
-/// only finishing its requests accepts or refuses them.
-async fn task_lost(service: &Service, address: SocketAddr, checks: u32) -> SendError {
-    let mut failed = 0;
-    while failed < checks {
-        tokio::time::sleep(LOSS_CHECK_INTERVAL).await;
-        let is_silent = !service.has_task(address)
-            && Box::pin(pool::open(address))
-                .await
-                .is_err_and(|it| it.kind() != ErrorKind::ConnectionRefused);
-        failed = if is_silent { failed + 1 } else { 0 };
-    }
-    SendError::Broken {
-        address,
-        source: "its node does not answer".into(),
     }
 }
 

@@ -45,6 +45,8 @@ pub(crate) struct Line {
     pub route: String,
     pub service: String,
     pub task: String,
+    /// Why no task answered.
+    pub error: Option<String>,
 }
 
 impl Record {
@@ -205,6 +207,7 @@ impl Entry {
             "route": line.route,
             "service": line.service,
             "task": line.task,
+            "error": line.error,
         })
         .to_string()
     }
@@ -248,6 +251,7 @@ mod tests {
                 route: "web".to_owned(),
                 service: "web".to_owned(),
                 task: "10.0.0.4:80".to_owned(),
+                error: None,
             },
             status: 200,
             sent_bytes: 12,

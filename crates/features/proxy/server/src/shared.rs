@@ -14,6 +14,7 @@ use skep_middleware::table::{
 use tokio::sync::broadcast;
 
 use crate::certificates::Certificates;
+use crate::failure::FailureLog;
 use crate::metrics::{self, Metrics, Traffic};
 use crate::record::Log;
 use crate::routes::Routes;
@@ -35,6 +36,7 @@ pub(crate) struct Shared {
     /// They outlive a change of the table.
     metrics: Mutex<BTreeMap<String, Arc<Metrics>>>,
     pub log: Log,
+    pub failure_log: FailureLog,
     /// Tasks that left: connections to them are closed at once.
     gone: broadcast::Sender<Arc<Vec<SocketAddr>>>,
 }
@@ -139,6 +141,7 @@ impl Shared {
             provider,
             metrics: Mutex::default(),
             log: Log::start()?,
+            failure_log: FailureLog::default(),
             gone: broadcast::channel(256).0,
         })
     }

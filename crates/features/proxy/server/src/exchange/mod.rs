@@ -21,6 +21,7 @@ use skep_middleware::middlewares::to_scheme;
 use skep_middleware::request_path;
 use skep_middleware::table::{LogFormat, TlsPolicy};
 
+use crate::failure::Failure;
 use crate::proxy::{Proxy, SendOptions, Sent};
 use crate::record::{Line, Record, header_text};
 use crate::request_body::RequestBody;
@@ -286,7 +287,7 @@ async fn forward(
     };
     let sent = match proxy.send(service, request, &options).await {
         Ok(sent) => sent,
-        Err(status) => return plain(status),
+        Err(failure) => return fail(proxy, service, failure, record),
     };
     if let Some(line) = record.line_mut() {
         line.service.clone_from(&service.name);
@@ -298,22 +299,46 @@ async fn forward(
         }
         _ => None,
     };
-    let mut response = to_client(sent, client.flatten());
+    let mut response =
+        to_client(sent, client.flatten()).unwrap_or_else(|it| fail(proxy, service, it, record));
     if let Some(cookie) = set_cookie.and_then(|cookie| HeaderValue::from_str(&cookie).ok()) {
         response.headers_mut().append(header::SET_COOKIE, cookie);
     }
     response
 }
 
+/// Logs the reason, which the client does not get.
+fn fail(
+    proxy: &Proxy,
+    service: &Service,
+    failure: Failure,
+    record: &mut Record,
+) -> Response<ResponseBody> {
+    proxy.shared.failure_log.write(&service.name, &failure);
+    if let Some(line) = record.line_mut() {
+        line.service.clone_from(&service.name);
+        line.task = failure.task.map(|it| it.to_string()).unwrap_or_default();
+        line.error = Some(failure.reason);
+    }
+    plain(failure.status)
+}
+
 /// The response for the client. After a protocol upgrade, bytes are copied in both directions.
-fn to_client(sent: Sent, client: Option<(OnUpgrade, Tunnel)>) -> Response<ResponseBody> {
+fn to_client(
+    sent: Sent,
+    client: Option<(OnUpgrade, Tunnel)>,
+) -> Result<Response<ResponseBody>, Failure> {
     let mut response = sent.response;
     if response.status() != StatusCode::SWITCHING_PROTOCOLS {
         drop_hop_headers(response.headers_mut());
-        return response.map(|body| ResponseBody::passed(body, sent.connection));
+        return Ok(response.map(|body| ResponseBody::passed(body, sent.connection)));
     }
     let Some((client, tunnel)) = client else {
-        return plain(StatusCode::BAD_GATEWAY);
+        let (task, reason) = (
+            sent.task.upstream.address,
+            "the task sent an unrequested 101",
+        );
+        return Err(Failure::bad_gateway(Some(task), reason));
     };
     let task = hyper::upgrade::on(&mut response);
     tokio::spawn(async move {
@@ -325,7 +350,7 @@ fn to_client(sent: Sent, client: Option<(OnUpgrade, Tunnel)>) -> Response<Respon
         let _ = tokio::io::copy_bidirectional(&mut client, &mut task).await;
         drop(tunnel);
     });
-    response.map(|_| ResponseBody::whole(bytes::Bytes::new()))
+    Ok(response.map(|_| ResponseBody::whole(bytes::Bytes::new())))
 }
 
 fn line(format: LogFormat, parts: &Parts, context: &RequestContext) -> Line {
@@ -341,5 +366,6 @@ fn line(format: LogFormat, parts: &Parts, context: &RequestContext) -> Line {
         route: String::new(),
         service: String::new(),
         task: String::new(),
+        error: None,
     }
 }
