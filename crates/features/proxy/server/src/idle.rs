@@ -17,6 +17,7 @@ pub(crate) struct Activity {
     /// The last response has ended, and no part of its request can still be unread.
     is_between_requests: AtomicBool,
     has_recent_request: AtomicBool,
+    has_any_request: AtomicBool,
     pub has_unflushed_bytes: AtomicBool,
 }
 
@@ -28,7 +29,13 @@ impl Activity {
     pub fn begin(self: &Arc<Self>, is_simple: bool) -> Option<SimpleExchange> {
         self.is_between_requests.store(false, Relaxed);
         self.has_recent_request.store(true, Relaxed);
+        self.has_any_request.store(true, Relaxed);
         is_simple.then(|| SimpleExchange(Arc::clone(self)))
+    }
+
+    /// Whether the next byte is known to belong to a request's head.
+    pub fn awaits_head(&self) -> bool {
+        self.is_between_requests.load(Relaxed) || !self.has_any_request.load(Relaxed)
     }
 
     /// To be called after each poll of the connection, which is the only cause of changes.

@@ -14,12 +14,15 @@
 //! - `failure` - why a request got no response.
 //! - `responses` - what middlewares do to a response.
 //! - `response_body`, `record`, `metrics`, `pool`, `http2_connection`, `request_body`, `trust`, `idle`
+//! - `expect`, `framing`, `request_line` - details of HTTP/1.
 
 mod certificates;
 mod connection;
 mod control;
 mod exchange;
+mod expect;
 mod failure;
+mod framing;
 #[doc(hidden)]
 pub mod fuzz;
 mod health;
@@ -33,6 +36,7 @@ mod proxy;
 mod proxy_header;
 mod record;
 mod request_body;
+mod request_line;
 mod requests;
 mod response_body;
 mod responses;

@@ -16,6 +16,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
+use crate::framing::{MAX_HEADERS, has_unknown_coding, remove_ambiguous_length};
 use crate::http2_connection::{Http2Connection, Http2Stream, is_unprocessed};
 use crate::request_body::{Recording, RequestBody};
 use crate::rewound::Rewound;
@@ -158,7 +159,15 @@ impl Pool {
                 continue;
             }
             match sender.try_send_request(request).await {
-                Ok(response) => {
+                Ok(response) if has_unknown_coding(response.headers()) => {
+                    let source = "unsupported Transfer-Encoding".into();
+                    return Err(SendError::Broken { address, source });
+                }
+                Ok(mut response) => {
+                    // If the task meant the other length, the rest would pass for the next response.
+                    if remove_ambiguous_length(response.headers_mut()) {
+                        return Ok((response, None));
+                    }
                     let pool = Arc::clone(self);
                     return Ok((response, Some(PooledConnection::Http1 { pool, to, sender })));
                 }
@@ -314,7 +323,13 @@ async fn connect(to: &Upstream) -> io::Result<http1::SendRequest<RequestBody>> {
 async fn begin(
     stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
 ) -> io::Result<http1::SendRequest<RequestBody>> {
-    let handshake = http1::handshake(TokioIo::new(Rewound::new(stream))).await;
+    let mut builder = http1::Builder::new();
+    builder
+        .allow_obsolete_multiline_headers_in_responses(true)
+        .allow_spaces_after_header_name_in_responses(true)
+        .title_case_headers(true)
+        .max_headers(MAX_HEADERS);
+    let handshake = builder.handshake(TokioIo::new(Rewound::new(stream))).await;
     let (sender, connection) = handshake.map_err(io::Error::other)?;
     // It ends with its sender, which also receives its errors.
     tokio::spawn(connection.with_upgrades());

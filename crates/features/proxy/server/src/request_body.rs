@@ -6,9 +6,13 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
+use http::{Request, Version, header};
 use http_body_util::{BodyExt as _, Limited};
 use hyper::body::{Body, Frame, Incoming, SizeHint};
 use parking_lot::Mutex;
+use tokio::sync::watch;
+
+use crate::expect::Continue;
 
 /// How much of an unused body is read, and for how long.
 const DRAIN_BYTES: usize = 1 << 20;
@@ -21,6 +25,7 @@ const MAX_RECORDED_BYTES: usize = 128 << 10;
 pub(crate) struct ClientBody {
     body: Option<Incoming>,
     is_http2: bool,
+    held_until: Option<Continue>,
 }
 
 impl Drop for ClientBody {
@@ -126,14 +131,34 @@ pub(crate) enum RequestBodyError {
 }
 
 impl RequestBody {
-    pub fn of_client(body: Incoming, version: http::Version) -> Self {
+    pub fn of_client(body: Incoming, version: Version) -> Self {
         Self::Client {
             body: ClientBody {
                 body: Some(body),
-                is_http2: version == http::Version::HTTP_2,
+                is_http2: version == Version::HTTP_2,
+                held_until: None,
             },
             left: u64::MAX,
         }
+    }
+
+    /// Holds back the body of a request that expects `100 Continue`, or else removes `Expect`. The result says whether the
+    /// body was released.
+    pub fn await_continue(request: &mut Request<Self>) -> Option<watch::Receiver<bool>> {
+        let expect = request.headers_mut().remove(header::EXPECT)?;
+        if !expect.as_bytes().eq_ignore_ascii_case(b"100-continue")
+            || request.version() == Version::HTTP_10
+            || request.body().is_end_stream()
+        {
+            return None;
+        }
+        let (wait, is_released) = Continue::of(request);
+        let Self::Client { body, .. } = request.body_mut() else {
+            return None;
+        };
+        body.held_until = Some(wait);
+        request.headers_mut().insert(header::EXPECT, expect);
+        Some(is_released)
     }
 }
 
@@ -147,6 +172,10 @@ impl Body for RequestBody {
     ) -> Poll<Option<Result<Frame<Bytes>, RequestBodyError>>> {
         match self.get_mut() {
             Self::Client { body, left } => {
+                if let Some(wait) = &mut body.held_until {
+                    std::task::ready!(wait.0.as_mut().poll(context));
+                    body.held_until = None;
+                }
                 let Some(body) = &mut body.body else {
                     return Poll::Ready(None);
                 };

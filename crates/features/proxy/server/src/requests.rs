@@ -15,6 +15,7 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::watch;
 
 use crate::exchange::{From, Tunnel, handle};
+use crate::framing::MAX_HEADERS;
 use crate::idle::Activity;
 use crate::proxy::Proxy;
 use crate::rewound::Rewound;
@@ -112,6 +113,9 @@ impl Requests {
             .timer(TokioTimer::new())
             .header_read_timeout(HEADER_TIMEOUT)
             .max_buf_size(MAX_HEAD_BYTES.into())
+            .max_headers(MAX_HEADERS)
+            // Some servers know `Sec-WebSocket-Key` only in this spelling.
+            .preserve_header_case(true)
             .serve_connection(TokioIo::new(stream), service)
             .with_upgrades();
         let mut timer = pin!(tokio::time::sleep(Duration::ZERO));

@@ -10,13 +10,15 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
 use crate::idle::Activity;
+use crate::request_line::RequestLine;
 
 #[derive(Debug)]
 pub(crate) struct Rewound<S = TcpStream> {
     first: Vec<u8>,
     stream: S,
-    /// Tracks whether written bytes wait for a flush.
+    /// Tracks whether written bytes wait for a flush, and whether a request line may come.
     pub activity: Option<Arc<Activity>>,
+    request_line: RequestLine,
 }
 
 impl<S> Rewound<S> {
@@ -26,6 +28,7 @@ impl<S> Rewound<S> {
             first,
             stream,
             activity: None,
+            request_line: RequestLine::default(),
         }
     }
 
@@ -50,7 +53,16 @@ impl<S: AsyncRead + Unpin> AsyncRead for Rewound<S> {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         if self.first.is_empty() {
-            return Pin::new(&mut self.stream).poll_read(context, buffer);
+            let start = buffer.filled().len();
+            std::task::ready!(Pin::new(&mut self.stream).poll_read(context, buffer))?;
+            if !self.activity.as_ref().is_some_and(|it| it.awaits_head()) {
+                return Poll::Ready(Ok(()));
+            }
+            let Some(encoded) = self.request_line.encode(&buffer.filled()[start..]) else {
+                return Poll::Ready(Ok(()));
+            };
+            buffer.set_filled(start);
+            self.first = encoded;
         }
         let length = self.first.len().min(buffer.remaining());
         buffer.put_slice(&self.first[..length]);

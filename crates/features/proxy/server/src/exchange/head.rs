@@ -6,6 +6,7 @@ use skep_middleware::context::{RequestContext, client_of};
 use skep_middleware::request_path;
 
 use super::{From, headers};
+use crate::framing::has_unknown_coding;
 use crate::shared::Serving;
 
 /// Builds the request's context, and normalises its path and headers. `None`: the request is ambiguous.
@@ -23,7 +24,7 @@ pub(super) fn context(serving: &Serving, from: &From, parts: &mut Parts) -> Opti
         .is_some_and(|(one, other)| !one.as_bytes().eq_ignore_ascii_case(other.as_bytes()));
     let has_two_lengths = parts.headers.contains_key(header::TRANSFER_ENCODING)
         && parts.headers.contains_key(header::CONTENT_LENGTH);
-    if has_two || differs || has_two_lengths {
+    if has_two || differs || has_two_lengths || has_unknown_coding(&parts.headers) {
         return None;
     }
     // Health checks of load balancers use HTTP/1.0, which needs no `Host`.

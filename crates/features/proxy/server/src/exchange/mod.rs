@@ -19,7 +19,7 @@ use skep_middleware::context::RequestContext;
 use skep_middleware::matcher::RequestInfo;
 use skep_middleware::middlewares::to_scheme;
 use skep_middleware::request_path;
-use skep_middleware::table::{LogFormat, TlsPolicy};
+use skep_middleware::table::{LogFormat, Scheme, TlsPolicy};
 
 use crate::failure::Failure;
 use crate::proxy::{Proxy, SendOptions, Sent};
@@ -252,13 +252,16 @@ async fn forward(
     let upgrade = headers::upgrade(&parts);
     // Middlewares may have set some.
     drop_hop_headers(&mut parts.headers);
-    parts.headers.remove(header::EXPECT);
+    // hyper reports no informational responses of HTTP/2.
+    if service.spec.scheme == Scheme::H2c {
+        parts.headers.remove(header::EXPECT);
+    }
     parts.headers.remove(header::PROXY_AUTHORIZATION);
     context.append_peer(&mut parts.headers);
     let cookie = service.spec.sticky.as_ref();
     let cookie = cookie.and_then(|sticky| cookie_value(&parts.headers, &sticky.cookie));
     let client = upgrade.map(|protocol| {
-        let connection = HeaderValue::from_static("upgrade");
+        let connection = HeaderValue::from_static("Upgrade");
         parts.headers.insert(header::CONNECTION, connection);
         parts.headers.insert(header::UPGRADE, protocol);
         let tunnel = parts.extensions.remove::<Tunnel>();
@@ -271,21 +274,21 @@ async fn forward(
         }
         RequestBody::Whole(_) | RequestBody::Recorded(_) | RequestBody::Replayed(..) => {}
     }
+    let is_http1 = parts.version == http::Version::HTTP_11;
     // Without the header, hyper drops the chunked body of a GET.
-    if parts.version == http::Version::HTTP_11
-        && hyper::body::Body::size_hint(&body).exact().is_none()
-    {
+    if is_http1 && hyper::body::Body::size_hint(&body).exact().is_none() {
         parts.headers.insert(
             header::TRANSFER_ENCODING,
             HeaderValue::from_static("chunked"),
         );
     }
-    let request = Request::from_parts(parts, body);
+    let mut request = Request::from_parts(parts, body);
+    let is_released = RequestBody::await_continue(&mut request);
     let options = SendOptions {
         cookie: cookie.as_deref(),
         attempts: context.attempts,
     };
-    let sent = match proxy.send(service, request, &options).await {
+    let mut sent = match proxy.send(service, request, &options).await {
         Ok(sent) => sent,
         Err(failure) => return fail(proxy, service, failure, record),
     };
@@ -299,8 +302,15 @@ async fn forward(
         }
         _ => None,
     };
+    // Both connections still await the body, and would take the next request for it.
+    let is_body_unsent = is_released.is_some_and(|it| !*it.borrow());
+    sent.connection.take_if(|_| is_body_unsent);
     let mut response =
         to_client(sent, client.flatten()).unwrap_or_else(|it| fail(proxy, service, it, record));
+    if is_body_unsent && is_http1 {
+        let close = HeaderValue::from_static("close");
+        response.headers_mut().insert(header::CONNECTION, close);
+    }
     if let Some(cookie) = set_cookie.and_then(|cookie| HeaderValue::from_str(&cookie).ok()) {
         response.headers_mut().append(header::SET_COOKIE, cookie);
     }

@@ -17,6 +17,7 @@ async fn a_request_that_can_be_read_in_two_ways_is_refused() {
         "POST / HTTP/1.1\r\nHost: a.test\r\nContent-Length: +4\r\n\r\nabcd",
         "POST / HTTP/1.1\r\nHost: a.test\r\nTransfer-Encoding: chunked, x\r\n\r\n0\r\n\r\n",
         "POST / HTTP/1.1\r\nHost: a.test\r\nTransfer-Encoding : chunked\r\n\r\n0\r\n\r\n",
+        "POST / HTTP/1.1\r\nHost: a.test\r\nTransfer-Encoding: gzip, chunked\r\n\r\n0\r\n\r\n",
         "GET / HTTP/1.1\r\nHost: a.test\r\nX: a\r\n b\r\n\r\n",
     ] {
         let request = request.replacen("\r\n", "\r\nConnection: close\r\n", 1);

@@ -5,6 +5,7 @@ mod clients;
 mod http;
 mod protocols;
 mod streams;
+mod unusual;
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -99,7 +100,7 @@ fn service(tasks: &[SocketAddr]) -> Service {
     }
 }
 
-/// A task that answers with the heads that it gets.
+/// A task that answers with the heads that it gets, with header names in lower case.
 async fn echo() -> SocketAddr {
     serve(|mut stream| async move {
         let mut seen = Vec::new();
@@ -111,7 +112,11 @@ async fn echo() -> SocketAddr {
             let Some(end) = seen.windows(4).position(|bytes| bytes == b"\r\n\r\n") else {
                 continue;
             };
-            let head: Vec<u8> = seen.drain(..end + 4).collect();
+            let mut head: Vec<u8> = seen.drain(..end + 4).collect();
+            for line in head.split_mut(|it| *it == b'\n').skip(1) {
+                let colon = line.iter().position(|it| *it == b':').unwrap_or(0);
+                line[..colon].make_ascii_lowercase();
+            }
             seen.clear();
             let response = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", head.len());
             let response = [response.into_bytes(), head].concat();
