@@ -28,6 +28,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const DEAD_PEER_TIMEOUT: Duration = Duration::from_secs(30);
 /// For an HTTP/2 request that the task does not process, as when it closes a connection after many requests.
 const MAX_HTTP2_ATTEMPTS: u32 = 8;
+/// A client that does not read holds about three such buffers. It also limits the head of a response.
+pub(crate) const BUFFER_BYTES: usize = 128 << 10;
 const MAX_IDLE_PER_UPSTREAM: usize = 256;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Node.js closes connections after five idle seconds. A request that is not idempotent does not use one that may be
@@ -328,7 +330,8 @@ async fn begin(
         .allow_obsolete_multiline_headers_in_responses(true)
         .allow_spaces_after_header_name_in_responses(true)
         .title_case_headers(true)
-        .max_headers(MAX_HEADERS);
+        .max_headers(MAX_HEADERS)
+        .max_buf_size(BUFFER_BYTES);
     let handshake = builder.handshake(TokioIo::new(Rewound::new(stream))).await;
     let (sender, connection) = handshake.map_err(io::Error::other)?;
     // It ends with its sender, which also receives its errors.

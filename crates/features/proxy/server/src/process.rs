@@ -15,6 +15,8 @@ use crate::control::{Command, Reply, receive, send};
 use crate::shared::Shared;
 use crate::worker::{self, Ports, WorkerConfig};
 
+const TRIM_INTERVAL: Duration = Duration::from_secs(15);
+
 /// Serves until it receives [`Command::Shutdown`]. The control socket is its standard input, so that it needs no
 /// privilege to create one.
 ///
@@ -46,6 +48,7 @@ pub fn run(version: &str) -> io::Result<()> {
         let work = move || {
             runtime.block_on(async {
                 if number == 0 {
+                    tokio::spawn(return_memory());
                     tokio::spawn(crate::health_checks::run(Arc::clone(&shared)));
                 }
                 worker::run(shared, config).await;
@@ -64,6 +67,14 @@ pub fn run(version: &str) -> io::Result<()> {
         }
     }
     Ok(())
+}
+
+/// The allocator keeps the buffers of closed connections while anything above them is in use.
+async fn return_memory() {
+    loop {
+        tokio::time::sleep(TRIM_INTERVAL).await;
+        skep_runtime::trim_heap();
+    }
 }
 
 struct Controller {

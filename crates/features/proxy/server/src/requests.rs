@@ -17,6 +17,7 @@ use tokio::sync::watch;
 use crate::exchange::{From, Tunnel, handle};
 use crate::framing::MAX_HEADERS;
 use crate::idle::Activity;
+use crate::pool::BUFFER_BYTES;
 use crate::proxy::Proxy;
 use crate::rewound::Rewound;
 
@@ -151,6 +152,7 @@ impl Requests {
                 .timer(TokioTimer::new())
                 .keep_alive_interval(HEADER_TIMEOUT)
                 .max_concurrent_streams(MAX_STREAMS)
+                .max_send_buf_size(BUFFER_BYTES)
                 .max_header_list_size(MAX_HEAD_BYTES.into())
                 .serve_connection(TokioIo::new(stream), service);
             let mut connection = pin!(connection);
