@@ -116,6 +116,9 @@ pub trait Executor: Send + Sync + 'static {
         NetworkEndpoints::default()
     }
 
+    /// Sets the addresses of the stopping tasks to which a reverse proxy has open requests.
+    fn set_busy_tasks(&self, _addresses: Vec<String>) {}
+
     /// Whether encrypted networks can be shared with dockerd nodes.
     async fn has_ipsec(&self) -> bool {
         false

@@ -516,6 +516,9 @@ pub struct FrontAck {
     /// JSON of the node's containers with routing labels, a list of RoutedContainer in base/routes. Empty if unchanged.
     #[prost(string, tag = "4")]
     pub containers: ::prost::alloc::string::String,
+    /// The addresses of tasks that are out of rotation, and to which it has open requests. It is always whole.
+    #[prost(string, repeated, tag = "5")]
+    pub busy_tasks: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct FrontCertificates {
@@ -564,6 +567,9 @@ pub struct FrontState {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
+    /// Those of all nodes' acknowledgements. It is always whole.
+    #[prost(string, repeated, tag = "5")]
+    pub busy_tasks: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// JSON of a CertificateCommand in features/proxy/leader, or of its result.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

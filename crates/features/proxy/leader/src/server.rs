@@ -1,6 +1,7 @@
 //! The gRPC service Front: streams routes, certificates and challenges to each node, and tracks acknowledgements.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -22,6 +23,8 @@ use super::{closed_ports, containers};
 
 /// An unreachable node delays an order by at most this long.
 const ACK_TIMEOUT: Duration = Duration::from_secs(5);
+/// Limits what one node can have sent to all others.
+const MAX_BUSY_TASKS: usize = 1_000;
 
 /// What the reverse proxies are to serve.
 #[derive(Debug)]
@@ -33,6 +36,8 @@ pub struct FrontStates {
     names: watch::Sender<Option<Arc<RouteState>>>,
     /// The version that each node serves.
     nodes: Mutex<BTreeMap<String, u64>>,
+    /// By the node whose proxy has the requests.
+    busy_tasks: Mutex<BTreeMap<String, Vec<IpAddr>>>,
     acknowledged: watch::Sender<()>,
     expiring: ExpiryWarnings,
 }
@@ -46,6 +51,7 @@ struct Published {
     node_sites: Arc<BTreeMap<String, Arc<FrontSites>>>,
     certificates: Arc<FrontCertificates>,
     challenges: Arc<Challenges>,
+    busy_tasks: BTreeSet<IpAddr>,
 }
 
 /// The responses to pending ACME challenges.
@@ -74,6 +80,7 @@ impl Published {
         };
         FrontState {
             version: self.version,
+            busy_tasks: self.busy_tasks.iter().map(ToString::to_string).collect(),
             certificates: (!has_certificates).then(certificates),
             sites: (!has_sites).then(|| FrontSites::clone(&self.sites)),
             challenges: self.challenges.texts.clone().into_iter().collect(),
@@ -95,6 +102,7 @@ impl FrontStates {
             }),
             names: watch::Sender::default(),
             nodes: Mutex::default(),
+            busy_tasks: Mutex::default(),
             accounts: tokio::sync::Mutex::default(),
             acknowledged: watch::Sender::default(),
             expiring: ExpiryWarnings::default(),
@@ -193,6 +201,24 @@ impl FrontStates {
         });
     }
 
+    /// Passes on to which stopping tasks a node has open requests, so that their own nodes wait.
+    fn note_busy(&self, node: &str, tasks: &[String]) {
+        let mut busy = self.busy_tasks.lock();
+        if busy.remove(node).is_none() && tasks.is_empty() {
+            return;
+        }
+        if !tasks.is_empty() {
+            let valid = tasks.iter().filter_map(|it| it.parse::<IpAddr>().ok());
+            busy.insert(node.to_owned(), valid.take(MAX_BUSY_TASKS).collect());
+        }
+        let all: BTreeSet<IpAddr> = busy.values().flatten().copied().collect();
+        self.change(|published| {
+            let differs = published.busy_tasks != all;
+            published.busy_tasks = all;
+            differs
+        });
+    }
+
     fn note(&self, node: &str, version: Option<u64>) {
         let mut nodes = self.nodes.lock();
         match version {
@@ -253,6 +279,7 @@ impl front_server::Front for FrontServer {
         let reader = async move {
             while let Ok(Some(ack)) = acks.message().await {
                 watcher.states.note(&watcher.node, Some(ack.version));
+                watcher.states.note_busy(&watcher.node, &ack.busy_tasks);
                 closed_ports::note(&watcher.states.store, &watcher.node, &ack.closed_ports).await;
                 if !containers::note(&watcher.states.store, &watcher.node, &ack.containers).await {
                     // The node sends its report again on its next stream.
@@ -276,6 +303,7 @@ struct Watcher {
 impl Drop for Watcher {
     fn drop(&mut self) {
         self.states.note(&self.node, None);
+        self.states.note_busy(&self.node, &[]);
     }
 }
 
@@ -284,6 +312,16 @@ mod tests {
     use skep_objects::skep_v1::FrontCertificate;
 
     use super::*;
+
+    #[tokio::test]
+    async fn a_task_is_busy_until_the_last_node_has_finished() {
+        let states = FrontStates::new(Store::in_memory());
+        let task = ["10.0.0.5".to_owned()];
+        for (node, reported, sent) in [("a", 1, 1), ("b", 1, 1), ("a", 0, 1), ("b", 0, 0)] {
+            states.note_busy(node, &task[..reported]);
+            assert_eq!(states.published.borrow().since(None).busy_tasks.len(), sent);
+        }
+    }
 
     #[tokio::test]
     async fn a_node_hears_only_what_it_does_not_know() {

@@ -205,11 +205,13 @@ impl ReverseProxy {
             let Served {
                 version,
                 closed_ports,
+                busy_tasks,
             } = served.borrow_and_update().clone();
             let ack = FrontAck {
                 session_id: String::new(),
                 version,
                 closed_ports,
+                busy_tasks,
                 containers: report.unwrap_or_default(),
             };
             acks.send(ack).await.map_err(|_| closed())?;
@@ -222,6 +224,7 @@ impl ReverseProxy {
         state: FrontState,
         mut undecodable: Option<Degradation>,
     ) -> Option<Degradation> {
+        self.executor.set_busy_tasks(state.busy_tasks);
         if let Some(certificates) = state.certificates {
             let all = certificates.all.into_iter().map(certificate);
             self.send(Update::Certificates(all.collect()));

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read as _, Write as _};
 use std::mem::MaybeUninit;
-use std::net::{SocketAddr, TcpListener};
+use std::net::{IpAddr, SocketAddr, TcpListener};
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
@@ -67,6 +67,9 @@ pub enum Reply {
         /// Auth servers outside the swarm whose last request failed, with the cause.
         #[serde(default)]
         auth_failures: BTreeMap<String, String>,
+        /// Tasks that are out of rotation and have open requests.
+        #[serde(default)]
+        busy_tasks: BTreeSet<IpAddr>,
     },
     /// In Prometheus' text format.
     #[serde(rename = "figures")]

@@ -141,7 +141,10 @@ impl Controller {
                 None => {}
             }
         }
+        let services = serving.services.values();
+        let busy_tasks = services.flat_map(|it| it.busy_tasks()).collect();
         Reply::Description {
+            busy_tasks,
             ports: self.ports.borrow().keys().copied().collect(),
             version: self.version.clone(),
             refusing,

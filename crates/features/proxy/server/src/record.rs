@@ -27,6 +27,8 @@ pub(crate) struct Record {
     pub sent_bytes: u64,
     /// Held until the response has ended.
     pub permits: Vec<Permit>,
+    /// Delays the stop signal of the task.
+    pub task_in_use: Option<Arc<()>>,
     started: Instant,
     line: Option<(Line, Log)>,
 }
@@ -45,7 +47,7 @@ pub(crate) struct Line {
     pub route: String,
     pub service: String,
     pub task: String,
-    /// Why no task answered.
+    /// The reason of a 502 or 503 that the proxy itself has answered.
     pub error: Option<String>,
 }
 
@@ -56,6 +58,7 @@ impl Record {
             status: 0,
             sent_bytes: 0,
             permits: Vec::new(),
+            task_in_use: None,
             started: Instant::now(),
             line: None,
         }

@@ -2,9 +2,9 @@
 
 use std::collections::HashMap;
 use std::io::ErrorKind;
-use std::net::{SocketAddr, TcpStream};
-use std::sync::Arc;
+use std::net::{IpAddr, SocketAddr, TcpStream};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
@@ -31,6 +31,8 @@ pub(crate) struct Service {
     pub spec: table::Service,
     pub metrics: Arc<Metrics>,
     tasks: ArcSwap<Vec<Task>>,
+    /// [`Task::in_use`] of the current tasks, and of former ones with open requests.
+    in_use: Mutex<HashMap<SocketAddr, Weak<()>>>,
     turn: AtomicUsize,
     task_added_at: Mutex<Option<Instant>>,
     changed: Notify,
@@ -57,6 +59,8 @@ pub(crate) struct Task {
     pub upstream: Upstream,
     /// Its value in the sticky cookie, which must not reveal the internal address.
     pub mark: String,
+    /// Each open request holds a clone.
+    pub in_use: Arc<()>,
 }
 
 impl Service {
@@ -66,6 +70,7 @@ impl Service {
             spec: spec.clone(),
             metrics,
             tasks: ArcSwap::default(),
+            in_use: Mutex::default(),
             turn: AtomicUsize::new(0),
             task_added_at: Mutex::default(),
             changed: Notify::new(),
@@ -80,6 +85,8 @@ impl Service {
     }
 
     pub fn set_tasks(&self, addresses: impl IntoIterator<Item = SocketAddr>) {
+        let mut in_use = self.in_use.lock();
+        in_use.retain(|_, it| it.strong_count() > 0);
         let task = |address: SocketAddr| Task {
             upstream: Upstream {
                 address,
@@ -89,13 +96,33 @@ impl Service {
                 is_upload: false,
             },
             mark: mark(&self.name, address),
+            in_use: in_use
+                .get(&address)
+                .and_then(Weak::upgrade)
+                .unwrap_or_default(),
         };
         let tasks: Vec<Task> = addresses.into_iter().map(task).collect();
+        for task in &tasks {
+            in_use.insert(task.upstream.address, Arc::downgrade(&task.in_use));
+        }
         if !tasks.iter().all(|it| self.has_task(it.upstream.address)) {
             *self.task_added_at.lock() = Some(Instant::now());
         }
         self.tasks.store(Arc::new(tasks));
         self.changed.notify_waiters();
+    }
+
+    /// Former tasks with open requests. None if no task is left: its successor may wait for its end, and so would all new
+    /// requests.
+    pub fn busy_tasks(&self) -> Vec<IpAddr> {
+        let mut in_use = self.in_use.lock();
+        in_use.retain(|_, it| it.strong_count() > 0);
+        let current = self.tasks.load().len();
+        if current == 0 || current == in_use.len() {
+            return Vec::new();
+        }
+        let former = in_use.keys().filter(|it| !self.has_task(**it));
+        former.map(SocketAddr::ip).collect()
     }
 
     pub fn has_task(&self, address: SocketAddr) -> bool {

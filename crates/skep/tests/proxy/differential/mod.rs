@@ -5,6 +5,7 @@ mod caddy;
 mod traefik;
 mod traefik_settings;
 mod traefik_tcp;
+mod traefik_unusual;
 
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;

@@ -66,6 +66,8 @@ struct Host {
     volume_tasks: Arc<VolumeTasks>,
     /// Tasks with a controller, and the overlay networks that each uses.
     live: Mutex<BTreeMap<String, BTreeSet<String>>>,
+    /// See [`Executor::set_busy_tasks`].
+    busy_tasks: watch::Sender<Vec<String>>,
     /// By service, its tasks that install a plugin.
     plugin_tasks: Mutex<BTreeMap<String, BTreeSet<String>>>,
     /// By network. Held while it is made or removed, so that it is not removed while a task joins it, and a plugin that
@@ -89,6 +91,7 @@ impl EngineExecutor {
             extras: config.extras,
             supervisor: config.supervisor,
             live: Mutex::default(),
+            busy_tasks: watch::Sender::default(),
             plugin_tasks: Mutex::default(),
             networks: Mutex::default(),
         };
@@ -211,6 +214,10 @@ impl Executor for EngineExecutor {
                 Arc::new(EngineController::new(host, task, dependencies))
             }
         }
+    }
+
+    fn set_busy_tasks(&self, addresses: Vec<String>) {
+        self.host.busy_tasks.send_replace(addresses);
     }
 
     async fn endpoints_of(&self, network_id: &str) -> NetworkEndpoints {

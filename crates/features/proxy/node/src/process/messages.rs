@@ -35,4 +35,6 @@ pub(crate) struct Served {
     pub version: u64,
     /// Ports that cannot be listened on.
     pub closed_ports: Vec<u32>,
+    /// The addresses of tasks that are out of rotation and have open requests.
+    pub busy_tasks: Vec<String>,
 }

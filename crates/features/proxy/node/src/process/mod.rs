@@ -27,6 +27,8 @@ use super::previous::PreviousProcess;
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// How often the process has to answer, because a hang causes no event. The size of the access log is checked then too.
 const PROBE_INTERVAL: Duration = Duration::from_secs(5);
+/// The same while a task waits for the end of its requests.
+const DRAIN_INTERVAL: Duration = Duration::from_millis(100);
 /// A process that takes longer to answer is reported, well before it is given up and killed.
 const SLOW_REPLY: Duration = Duration::from_secs(3);
 
@@ -113,8 +115,10 @@ impl ProxyProcess {
     fn run(mut self, updates: &Receiver<Update>, serves: &watch::Sender<Served>) {
         let mut retry = None;
         loop {
+            let is_draining = !std::mem::take(&mut self.served.busy_tasks).is_empty();
             let update = match (retry, self.control.is_some()) {
                 (Some(delay), _) => updates.recv_timeout(delay),
+                (None, true) if is_draining => updates.recv_timeout(DRAIN_INTERVAL),
                 (None, true) => {
                     updates.recv_timeout(self.previous.remaining().unwrap_or(PROBE_INTERVAL))
                 }
@@ -323,11 +327,13 @@ impl ProxyProcess {
             refusing,
             unreachable,
             auth_failures,
+            busy_tasks,
             ..
         } = control.send(&Command::Describe)?
         else {
             return Ok(());
         };
+        self.served.busy_tasks = busy_tasks.iter().map(ToString::to_string).collect();
         self.failed_routes
             .set(&self.status, &refusing, &unreachable, &auth_failures);
         let entries = self.table.iter().flat_map(|table| table.entries.keys());

@@ -57,6 +57,18 @@ pub(super) fn upgrade(parts: &Parts) -> Option<HeaderValue> {
     upgrade.filter(|it| parts.version == Version::HTTP_11 && !is_http2(it))
 }
 
+/// Whether a response is of a type that may never end.
+pub(super) fn is_stream(headers: &HeaderMap) -> bool {
+    const TYPES: [&str; 4] = [
+        "text/event-stream",
+        "application/grpc",
+        "application/x-ndjson",
+        "multipart/x-mixed-replace",
+    ];
+    let kind = headers.get(header::CONTENT_TYPE).map(HeaderValue::as_bytes);
+    kind.is_some_and(|kind| TYPES.iter().any(|it| kind.starts_with(it.as_bytes())))
+}
+
 /// Removes hop-by-hop headers (RFC 9110, 7.6.1).
 pub(super) fn drop_hop_headers(headers: &mut HeaderMap) {
     // Most messages have one at most, and a pass over all names costs less than a lookup of each.

@@ -30,7 +30,7 @@ use crate::responses::{Before, after, plain};
 use crate::routes::Route;
 use crate::services::Service;
 use crate::shared::Serving;
-use headers::drop_hop_headers;
+use headers::{drop_hop_headers, is_stream};
 use sticky::{cookie_value, new_cookie};
 
 const CHALLENGES: &str = "/.well-known/acme-challenge/";
@@ -296,6 +296,8 @@ async fn forward(
         line.service.clone_from(&service.name);
         line.task = sent.task.upstream.address.to_string();
     }
+    record.task_in_use =
+        (!is_stream(sent.response.headers())).then(|| Arc::clone(&sent.task.in_use));
     let set_cookie = match &service.spec.sticky {
         Some(sticky) if cookie.as_deref() != Some(&sent.task.mark) => {
             Some(new_cookie(sticky, &sent.task.mark))

@@ -76,3 +76,28 @@ async fn the_task_decides_whether_an_expected_body_is_sent() {
         assert_eq!(read_until(&mut task, "b").await, "ab");
     }
 }
+
+#[tokio::test]
+async fn a_former_task_is_busy_until_its_response_ends_or_becomes_a_stream() {
+    let request = "GET / HTTP/1.1\r\nHost: a.test\r\nUpgrade: websocket\r\n\r\n";
+    for (head, body) in [
+        ("200 OK\r\nContent-Length: 1", "x"),
+        ("200 OK\r\nContent-Type: text/event-stream", ""),
+        ("101 Switching Protocols\r\nUpgrade: websocket", ""),
+    ] {
+        let (proxy, mut client, mut task) = begin(request).await;
+        read_until(&mut task, END).await;
+        let busy = || proxy.shared.serving().services["a"].busy_tasks().len();
+        assert_eq!(busy(), 0);
+        proxy.shared.set_tasks("a", &BTreeSet::new());
+        assert_eq!(busy(), 0, "the last task is not waited for");
+        proxy.shared.set_tasks("a", &BTreeSet::from([echo().await]));
+        assert_eq!(busy(), 1);
+        write(&mut task, &format!("HTTP/1.1 {head}{END}")).await;
+        read_until(&mut client, END).await;
+        assert_eq!(busy(), body.len(), "{head}");
+        write(&mut task, body).await;
+        read_until(&mut client, body).await;
+        assert_eq!(busy(), 0, "{head}");
+    }
+}

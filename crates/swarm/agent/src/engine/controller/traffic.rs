@@ -17,6 +17,10 @@ const LISTEN_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long open connections may delay the stop signal of a drained task.
 const OPEN_CONNECTIONS_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// The same for requests through a reverse proxy, if the grace period is not shorter. That period follows in full, and
+/// the managers start a replacement 50 s after it even if the task still runs.
+const OPEN_REQUESTS_TIMEOUT: Duration = Duration::from_secs(30);
+
 impl EngineController {
     /// Waits for a short time until the task listens on its published ports, if it has no health
     /// check. Earlier connections would be refused. A task without published ports but with a
@@ -81,11 +85,33 @@ impl EngineController {
         if pid == 0 {
             return;
         }
+        let finished = async {
+            // Meanwhile the proxies report which of the connections have requests.
+            sockets::wait_until(pid, Scope::All, OPEN_CONNECTIONS_TIMEOUT, |s| !s.serve()).await;
+            let limit = self.grace().min(OPEN_REQUESTS_TIMEOUT);
+            let rest = limit.saturating_sub(OPEN_CONNECTIONS_TIMEOUT);
+            let _ = tokio::time::timeout(rest, self.finish_proxied_requests()).await;
+        };
         tokio::select! {
-            () = sockets::wait_until(pid, Scope::All, OPEN_CONNECTIONS_TIMEOUT, |s| !s.serve()) => {}
+            () = finished => {}
             _ = status.wait_for(has_ended) => {}
         }
     }
+
+    async fn finish_proxied_requests(&self) {
+        let task = self.task();
+        let mut busy = self.host.busy_tasks.subscribe();
+        if has_address_in(&task, &busy.borrow()) {
+            tracing::info!("the stop signal waits for open requests");
+            let _ = busy.wait_for(|it| !has_address_in(&task, it)).await;
+        }
+    }
+}
+
+fn has_address_in(task: &Task, addresses: &[String]) -> bool {
+    let own = task.networks.iter().flat_map(|it| &it.addresses);
+    own.filter_map(|it| it.split('/').next())
+        .any(|own| addresses.iter().any(|it| it == own))
 }
 
 /// The container's TCP ports that the routing mesh leads to.
