@@ -132,6 +132,7 @@ fn an_acme_ca_validates_the_swarms_domains() {
         is_said.then_some(()).ok_or(task_error)
     });
     update("--acme-dns", &ca.hook);
+    a_wildcard_with_its_base_domain_needs_one_order(&hosts[0], &ca);
     // Records are looked for at the host's own name servers first, which do not know these.
     eventually_within(
         Duration::from_secs(120),
@@ -155,6 +156,26 @@ fn an_acme_ca_validates_the_swarms_domains() {
     eventually("the new certificate is served", || {
         ca.get(&hosts[3], "shop.example.com")
     });
+}
+
+/// Both have their values at one name, which the CA's name server caches.
+fn a_wildcard_with_its_base_domain_needs_one_order(host: &Host, ca: &AcmeServer) {
+    skep(host, "swarm update --http-labels traefik");
+    let labels = [
+        "routers.pair.rule=Host(`example.net`)",
+        "routers.pair.tls.certresolver=ca",
+        "routers.pair.tls.domains[0].main=example.net",
+        "routers.pair.tls.domains[0].sans=*.example.net",
+        "services.pair.loadbalancer.server.port=80",
+    ];
+    let labels = labels.map(|it| format!("--label traefik.http.{it}"));
+    let create = "service create -d --name pair --label traefik.enable=true";
+    skep(host, &format!("{create} {} shop", labels.join(" ")));
+    eventually_within(Duration::from_secs(120), "both are validated", || {
+        ca.get(host, "example.net")
+    });
+    let requests = std::fs::read_to_string(ca.root.with_file_name("requests")).unwrap();
+    assert_eq!(requests.matches("\"*.example.net\"").count(), 1);
 }
 
 fn settings_and_limits_reach_the_ca(host: &Host, ca: &AcmeServer) {

@@ -25,13 +25,13 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import rsa
 
 folder, own, nodes = sys.argv[1], sys.argv[2], sys.argv[3].split(",")
-texts = {}
+texts, cached = {}, {}
 # Python's servers ask the machine's name servers for their own name, which cannot be reached from here.
 socket.getfqdn = lambda name="": name
 
 
 def serve_names():
-    """Every name resolves to the nodes; TXT records are those that were set."""
+    """Every name resolves to the nodes; TXT records are those that were set, cached until one is removed."""
     server = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
     server.bind((own, 53))
     while True:
@@ -40,7 +40,9 @@ def serve_names():
         asked = question.question[0]
         kind = asked.rdtype.name
         name = asked.name.to_text().lower()
-        found = {"A": nodes, "TXT": [f'"{text}"' for text in texts.get(name, [])]}.get(kind, [])
+        if kind == "TXT" and texts.get(name):
+            cached.setdefault(name, list(texts[name]))
+        found = {"A": nodes, "TXT": [f'"{text}"' for text in cached.get(name, [])]}.get(kind, [])
         answer = dns.message.make_response(question, recursion_available=True)
         if found:
             answer.answer.append(dns.rrset.from_text_list(asked.name, 1, "IN", kind, found))
@@ -57,6 +59,7 @@ class Hook(http.server.BaseHTTPRequestHandler):
             known.append(record["value"])
         else:
             known.remove(record["value"])
+            cached.pop(record["fqdn"].lower(), None)
         print("record", self.path, record["fqdn"], flush=True)
         self.send_response(200)
         self.end_headers()

@@ -63,6 +63,7 @@ pub(super) async fn order(
         let mut solver = ChallengeSolver::new(
             states,
             spec.ca.dns_provider(web),
+            names,
             spec.failures,
             &spec.taken_ports,
         );

@@ -1,6 +1,6 @@
 //! Solves ACME challenges: HTTP-01 and TLS-ALPN-01 on every node, or DNS-01 with a DNS record.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -26,6 +26,7 @@ pub(super) struct ChallengeSolver<'a> {
     states: &'a FrontStates,
     /// An error if the DNS provider is configured wrongly.
     records: Option<Result<Records, String>>,
+    names: &'a [String],
     failures: u32,
     taken_ports: &'a BTreeSet<u16>,
     shown: Challenges,
@@ -35,12 +36,14 @@ impl<'a> ChallengeSolver<'a> {
     pub fn new(
         states: &'a FrontStates,
         dns: Option<Result<Provider, String>>,
+        names: &'a [String],
         failures: u32,
         taken_ports: &'a BTreeSet<u16>,
     ) -> Self {
         Self {
             states,
             records: dns.map(|it| it.map(Records::new)),
+            names,
             failures,
             taken_ports,
             shown: Challenges::default(),
@@ -50,6 +53,7 @@ impl<'a> ChallengeSolver<'a> {
     /// Publishes the challenge responses, and waits until the CA has validated them.
     pub async fn solve(&mut self, order: &mut Order, thumbprint: &str) -> Result<(), OrderError> {
         let mut dns_error = String::new();
+        let mut chosen = BTreeMap::new();
         let mut authorizations = order.authorizations();
         while let Some(authorization) = authorizations.next().await {
             let mut authorization = authorization?;
@@ -68,8 +72,9 @@ impl<'a> ChallengeSolver<'a> {
             }
             let way =
                 way.ok_or_else(|| format!("the CA offers no supported challenge for {name}"))?;
+            chosen.insert(authorization.url().to_owned(), way.clone());
             let challenge = authorization.challenge(way.clone());
-            let mut challenge = challenge.ok_or("the ACME challenge is no longer offered")?;
+            let challenge = challenge.ok_or("the ACME challenge is no longer offered")?;
             let expected = challenge.key_authorization();
             let before = self.shown.clone();
             match way {
@@ -86,7 +91,20 @@ impl<'a> ChallengeSolver<'a> {
                 ),
             }
             self.states.replace_challenges(&before, &self.shown);
-            self.states.wait_for_acks().await;
+        }
+        // A wildcard and its base domain share a record name, which the CA's resolver caches at the first validation.
+        if let Some(Ok(records)) = &mut self.records {
+            records.await_propagation().await;
+        }
+        self.states.wait_for_acks().await;
+        let mut authorizations = order.authorizations();
+        while let Some(authorization) = authorizations.next().await {
+            let mut authorization = authorization?;
+            let Some(way) = chosen.remove(authorization.url()) else {
+                continue;
+            };
+            let challenge = authorization.challenge(way);
+            let mut challenge = challenge.ok_or("the ACME challenge is no longer offered")?;
             challenge.set_ready().await?;
         }
         let mut error = match order.poll_ready(&POLLING).await {
@@ -143,7 +161,10 @@ impl<'a> ChallengeSolver<'a> {
         let is_offered = |way: &ChallengeType| asked.challenges.iter().any(|it| it.r#type == *way);
         let mut offered: Vec<ChallengeType> = ways.into_iter().filter(is_offered).collect();
         let turn = usize::try_from(self.failures).unwrap_or(0) % offered.len().max(1);
-        offered.rotate_left(turn);
+        // The wildcard needs the same record name to work, and the error of another type would hide why it does not.
+        if !self.names.contains(&format!("*.{name}")) {
+            offered.rotate_left(turn);
+        }
         Ok(offered)
     }
 

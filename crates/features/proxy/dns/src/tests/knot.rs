@@ -91,6 +91,7 @@ async fn updates_find_the_zone_follow_cnames_and_keep_other_values() {
         records.set(domain, "x").await.unwrap();
     }
     records.set("*.a.test", "y").await.unwrap();
+    records.await_propagation().await;
     assert_eq!(knot.values(NAME).await, ["foreign", "x", "y"]);
     assert_eq!(knot.values("sub.a.test").await, ["x"]);
     assert_eq!(knot.values("_acme-challenge.www.sub.a.test").await, ["x"]);
