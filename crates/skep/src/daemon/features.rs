@@ -46,6 +46,10 @@ pub fn register(facts: &Arc<Facts>) -> (Setup, Arc<OwnProgram>) {
     );
     let mut setup = Setup::new(root, facts.supervisor.clone(), program.clone());
     ALL.iter().for_each(|it| it.register(&mut setup));
+    let rule = proxies
+        .rule()
+        .map_err(|_| "the daemon's proxy URL is invalid".to_owned());
+    setup.add_leader(skep_proxy_leader::ProxyLeader::new(rule));
     setup.add_leader(skep_alerts::Alerts(Box::new(move || proxies.rule())));
     setup.add_leader(super::dashboard_users::DashboardUsers);
     setup.add_leader(skep_backup_leader::VolumeBackups::default());

@@ -136,9 +136,16 @@ secrets:
 "
     );
     skep(manager, &format!("config create page {keys}")).ok();
-    skep(manager, "swarm update --acme-server off --acme-dns cloudflare:keys --backup-secret keys --http-page page").ok();
+    skep(
+        manager,
+        "swarm update --acme-server off --backup-secret keys --http-page page",
+    )
+    .ok();
     deploy(manager, &stack);
+    let dns = "swarm update --acme-dns cloudflare:keys";
+    assert!(skep(manager, dns).refused().contains("invalid credentials"));
     skep(manager, &format!("secret update keys {keys}.password")).ok();
+    skep(manager, dns).ok();
     for (line, users) in [
         ("secret rm s_staff", "service: s_web"),
         ("secret rm s_restic", "service: s_web"),

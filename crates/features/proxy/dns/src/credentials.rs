@@ -75,8 +75,9 @@ fn assignment<'a>(line: &'a str, keys: &[&str]) -> Option<(String, &'a str)> {
             .bytes()
             .all(|it| it.is_ascii_alphanumeric() || it == b'_')
         && (upper.contains('_') || upper.len() < 12);
-    // lego has two spellings for the keys of Cloudflare.
+    // lego has two spellings for the keys of Cloudflare and RFC 2136.
     let alias = upper
+        .replace("DNSUPDATE_", "RFC2136_")
         .replace("CLOUDFLARE_EMAIL", "CF_API_EMAIL")
         .replace("CLOUDFLARE_", "CF_");
     match keys.contains(&alias.as_str()) {

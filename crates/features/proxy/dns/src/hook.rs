@@ -1,4 +1,4 @@
-//! Calls a program or an HTTP endpoint as lego's `exec` and `httpreq` do, so that existing hooks work.
+//! Calls a program or an HTTP endpoint with the interfaces of lego's `exec` and `httpreq`.
 
 use std::process::Stdio;
 

@@ -149,11 +149,12 @@ async fn place(
 /// Tells the CA the contact address of an account that exists.
 pub(super) async fn update_contact(
     store: &Store,
+    web: &Web,
     ca: &CaConfig,
     directory: &str,
 ) -> Result<(), String> {
     let contact: Vec<&str> = ca.contact.iter().map(String::as_str).collect();
-    account(store, &Web::new()?, ca, directory)
+    account(store, web, ca, directory)
         .await
         .map_err(|error| error.message)?
         .update_contacts(&contact)

@@ -7,12 +7,12 @@ use serde_json::{Value, json};
 use skep_api::Role::{Operator, Viewer};
 use skep_api::{
     ApiError, Call, ChangeKind, Daemon, Feature, Finding, Response, Result, Route, ServiceChange,
-    Setup, call, lookup,
+    call, lookup,
 };
 use skep_async_trait::async_trait;
 use skep_objects::skep_v1::CertificateMessage;
-use skep_objects::swarmkit::{SecretSpec, ServiceSpec};
-use skep_objects::{CERTIFICATE_LABEL, HTTP_LABEL};
+use skep_objects::swarmkit::{ClusterSpec, SecretSpec, ServiceSpec};
+use skep_objects::{ACME_DNS_LABEL, CERTIFICATE_LABEL, HTTP_LABEL};
 use skep_rpc::skep_v1::certificates_client::CertificatesClient;
 
 use crate::commands::CertificateCommand as Command;
@@ -20,7 +20,6 @@ use crate::derived::domains_in_use;
 use crate::leaf::check_certificate;
 use crate::older_managers::{check_protections, ignored_protections};
 use crate::report::{ServiceNames, routes};
-use crate::service::ProxyLeader;
 
 /// An import stores each certificate by itself.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(120);
@@ -76,8 +75,16 @@ impl Feature for ProxyFeature {
         ROUTES
     }
 
-    fn register(&self, setup: &mut Setup) {
-        setup.add_leader(ProxyLeader::default());
+    /// Refuses a new DNS provider whose secret is invalid. One that is missing may still be created.
+    fn admit_swarm(
+        &self,
+        daemon: &Daemon,
+        spec: &ClusterSpec,
+        current: Option<&ClusterSpec>,
+    ) -> Result<()> {
+        let new = dns_of(spec).filter(|it| Some(*it) != current.and_then(dns_of));
+        let error = new.and_then(|it| crate::ca::credentials_error(&daemon.swarm.view().ok()?, it));
+        error.map_or(Ok(()), |it| Err(ApiError::invalid(it)))
     }
 
     /// Refuses a protection that another manager would not apply, and warns of domains that other services keep.
@@ -113,6 +120,10 @@ impl Feature for ProxyFeature {
         let finding = |text| Finding::problem("versions", "swarm", text, advice);
         texts.into_iter().flatten().map(finding).collect()
     }
+}
+
+fn dns_of(spec: &ClusterSpec) -> Option<&String> {
+    spec.annotations.as_ref()?.labels.get(ACME_DNS_LABEL)
 }
 
 /// The service's name, and the value of its label.

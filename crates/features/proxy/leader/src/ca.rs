@@ -98,13 +98,26 @@ fn account_key(view: &View) -> Option<(String, Vec<u8>)> {
     })
 }
 
-/// A missing secret would otherwise show only at the next renewal.
+/// Why the provider of this `--acme-dns` cannot use its secret, if that exists.
+pub(super) fn credentials_error(view: &View, dns: &str) -> Option<String> {
+    let (name, secret) = dns.split_once(':').filter(|_| !dns.contains('/'))?;
+    let (_, text) = secrets::text(view, secret)?;
+    let provider = Provider::new(name, &text, Web::for_validation()?.client.clone());
+    provider.err().map(|error| error.to_string())
+}
+
+/// A missing or invalid secret would otherwise show only at the next renewal.
 pub(super) fn problem(view: &View) -> Option<Problem> {
     let ca = CaConfig::of(view, &AcmeAccount::default());
-    (!ca.dns?.contains('/') && ca.dns_secret.is_none()).then(|| Problem {
+    let dns = ca.dns.filter(|it| !it.contains('/'))?;
+    let why = match ca.dns_secret {
+        Some(_) => credentials_error(view, &dns)?,
+        None => NO_SECRET.to_owned(),
+    };
+    Some(Problem {
         check: "certificates".to_owned(),
         text: "The DNS provider cannot be used".to_owned(),
-        why: NO_SECRET.to_owned(),
+        why,
         ..Problem::default()
     })
 }

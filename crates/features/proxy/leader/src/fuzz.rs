@@ -1,7 +1,5 @@
 //! Entry points for the fuzzer only.
 
-use std::sync::LazyLock;
-
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
@@ -14,13 +12,11 @@ pub fn credentials(bytes: &[u8]) {
     for (_, pem) in import::entries(&text).unwrap_or_default() {
         let _ = import::read(&pem);
     }
-    static CLIENT: LazyLock<Option<reqwest::Client>> =
-        LazyLock::new(|| Web::new().ok().map(|it| it.client));
-    for (provider, client) in ["cloudflare", "rfc2136", "route53"]
-        .into_iter()
-        .zip(CLIENT.iter().cycle())
-    {
-        let _ = skep_acme_dns::Provider::new(provider, &text, client.clone());
+    let Some(web) = Web::for_validation() else {
+        return;
+    };
+    for provider in ["cloudflare", "rfc2136", "route53"] {
+        let _ = skep_acme_dns::Provider::new(provider, &text, web.client.clone());
     }
 }
 

@@ -11,8 +11,11 @@ use crate::web::Web;
 pub(crate) const DEFAULT_INTERVAL_SECONDS: i64 = 6 * 60 * 60;
 
 /// Returns when to renew, if the CA has ARI, and when to ask again.
-pub(crate) async fn fetch(directory: &str, identifier: &str) -> Result<(Option<i64>, i64), String> {
-    let web = Web::new()?;
+pub(crate) async fn fetch(
+    web: &Web,
+    directory: &str,
+    identifier: &str,
+) -> Result<(Option<i64>, i64), String> {
     let (endpoints, _) = web.get(directory).await?;
     let Some(url) = endpoints["renewalInfo"].as_str() else {
         return Ok((None, now() + DEFAULT_INTERVAL_SECONDS));

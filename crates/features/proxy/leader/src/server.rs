@@ -19,6 +19,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::expiry::ExpiryWarnings;
 use super::routing::RouteState;
+use super::web::HttpProxy;
 use super::{closed_ports, containers};
 
 /// An unreachable node delays an order by at most this long.
@@ -30,6 +31,8 @@ const MAX_BUSY_TASKS: usize = 1_000;
 #[derive(Debug)]
 pub struct FrontStates {
     pub(crate) store: Store,
+    /// For requests to CAs and DNS providers.
+    pub(crate) http_proxy: Option<HttpProxy>,
     /// Held while an ACME account may be opened.
     pub(crate) accounts: tokio::sync::Mutex<()>,
     published: watch::Sender<Published>,
@@ -90,12 +93,13 @@ impl Published {
 
 impl FrontStates {
     /// Starts without any state to send.
-    pub fn new(store: Store) -> Arc<Self> {
+    pub fn new(store: Store, http_proxy: Option<HttpProxy>) -> Arc<Self> {
         // Above all versions of the leader before: nodes may still acknowledge those.
         let since = SystemTime::now().duration_since(UNIX_EPOCH);
         let version = since.map_or(0, |since| u64::try_from(since.as_millis()).unwrap_or(0));
         Arc::new(Self {
             store,
+            http_proxy,
             published: watch::Sender::new(Published {
                 version,
                 ..Published::default()
@@ -315,7 +319,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_task_is_busy_until_the_last_node_has_finished() {
-        let states = FrontStates::new(Store::in_memory());
+        let states = FrontStates::new(Store::in_memory(), None);
         let task = ["10.0.0.5".to_owned()];
         for (node, reported, sent) in [("a", 1, 1), ("b", 1, 1), ("a", 0, 1), ("b", 0, 0)] {
             states.note_busy(node, &task[..reported]);
@@ -325,7 +329,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_node_hears_only_what_it_does_not_know() {
-        let states = FrontStates::new(Store::in_memory());
+        let states = FrontStates::new(Store::in_memory(), None);
         let certificates = |name: &str| FrontCertificates {
             all: vec![FrontCertificate {
                 names: vec![name.to_owned()],

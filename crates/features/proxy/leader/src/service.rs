@@ -24,15 +24,16 @@ use crate::private_ca::PrivateCa;
 use crate::removed_traefik::RemovedTraefik;
 use crate::server::{FrontServer, FrontStates};
 use crate::stored::StoredCertificate;
+use crate::web::HttpProxy;
 use crate::{certify, expiry, inputs, report, secrets};
 
 /// Builds the route table from labels, obtains certificates, and sends both to the nodes.
 #[derive(Debug)]
-pub struct ProxyLeader(LeaderPart<FrontStates>);
+pub struct ProxyLeader(LeaderPart<FrontStates>, HttpProxy);
 
-impl Default for ProxyLeader {
-    fn default() -> Self {
-        Self(LeaderPart::new("certificates of services"))
+impl ProxyLeader {
+    pub fn new(http_proxy: HttpProxy) -> Self {
+        Self(LeaderPart::new("certificates of services"), http_proxy)
     }
 }
 
@@ -55,7 +56,8 @@ impl LeaderService for ProxyLeader {
     }
 
     fn begin_term(&self, store: &Store) {
-        self.0.set(Some(FrontStates::new(store.clone())));
+        self.0
+            .set(Some(FrontStates::new(store.clone(), Some(self.1.clone()))));
     }
 
     fn end_term(&self) {

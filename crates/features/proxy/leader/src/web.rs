@@ -1,8 +1,8 @@
 //! The HTTP client for the CA and the DNS provider.
 
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -16,6 +16,9 @@ use crate::stored::now;
 /// CAs answer within seconds.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// The daemon's `proxies`, or why they are invalid.
+pub type HttpProxy = Result<reqwest::Proxy, String>;
+
 /// The CA's server certificate is verified against the system's roots.
 #[derive(Clone)]
 pub(super) struct Web {
@@ -25,7 +28,7 @@ pub(super) struct Web {
 }
 
 impl Web {
-    pub fn new() -> Result<Self, String> {
+    pub fn new(proxy: Option<&HttpProxy>) -> Result<Self, String> {
         let mut roots = rustls::RootCertStore::empty();
         let found = rustls_native_certs::load_native_certs();
         roots.add_parsable_certificates(found.certs);
@@ -35,7 +38,11 @@ impl Web {
             .map_err(|error| error.to_string())?
             .with_root_certificates(roots)
             .with_no_client_auth();
-        let client = reqwest::Client::builder()
+        let mut builder = reqwest::Client::builder();
+        if let Some(proxy) = proxy {
+            builder = builder.proxy(proxy.clone()?);
+        }
+        let client = builder
             .user_agent("skep")
             .tls_backend_preconfigured(tls)
             .timeout(REQUEST_TIMEOUT)
@@ -46,6 +53,12 @@ impl Web {
                 retry_at: Arc::default(),
             })
             .map_err(|error| error.to_string())
+    }
+
+    /// For checks that send nothing. Shared, because loading the roots is slow.
+    pub fn for_validation() -> Option<&'static Self> {
+        static WEB: LazyLock<Option<Web>> = LazyLock::new(|| Web::new(None).ok());
+        WEB.as_ref()
     }
 
     pub fn retry_at(&self) -> Option<i64> {
@@ -122,4 +135,26 @@ fn retry_at(headers: &http::HeaderMap) -> Option<i64> {
         .ok()
         .map(|seconds| now() + i64::from(seconds))
         .or_else(date)
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::AsyncReadExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn requests_go_through_the_daemons_proxy() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let proxy = reqwest::Proxy::all(format!("http://{address}")).unwrap();
+        let web = Web::new(Some(&Ok(proxy))).unwrap();
+        let (url, mut method) = (format!("https://{address}/"), [0; 7]);
+        let serve = async {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            stream.read_exact(&mut method).await.unwrap();
+        };
+        let _ = tokio::join!(web.get(&url), serve);
+        assert_eq!(&method, b"CONNECT");
+    }
 }

@@ -67,6 +67,7 @@ fn invalid_credentials_name_the_key_and_not_the_value() {
         ("cloudflare", "CF_API_KEY=hush", "CF_API_EMAIL is missing"),
         ("route53", "AWS_ACCESS_KEY_ID=hush", "AWS_SECRET_ACCESS_KEY"),
         ("rfc2136", "hushhushhushhu==", "line 1 is not KEY=value"),
+        ("rfc2136", "DNSUPDATE_NAMESERVER=ns:hush", "HOST:PORT"),
         ("rfc2136", "RFC2136_NAMESERVER=ns:hush", "HOST:PORT"),
     ] {
         let error = Provider::new(name, text, client()).unwrap_err().to_string();

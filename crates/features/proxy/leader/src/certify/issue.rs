@@ -58,7 +58,7 @@ async fn order(
     spec: &OrderSpec,
     before: Option<&Attempt>,
 ) -> Result<Attempt, String> {
-    let (names, web) = (&spec.names, Web::new()?);
+    let (names, web) = (&spec.names, Web::new(states.http_proxy.as_ref())?);
     let permit = match Permit::reserve(store, directory, names, now()).await {
         Ok(permit) => permit,
         Err(Refusal::Store(error)) => return Err(error),

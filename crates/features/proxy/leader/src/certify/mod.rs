@@ -21,6 +21,7 @@ use crate::routing::RouteState;
 use crate::server::FrontStates;
 use crate::stored::{self, StoredCertificate, now};
 use crate::unreadable::Unreadable;
+use crate::web::Web;
 use crate::{closed_ports, renewal_info, routing, wanted};
 
 /// Certificates are checked at least this often, because the clock may have been changed.
@@ -247,8 +248,10 @@ impl Certifier {
                 && StoredAccount::exists(view, directory)
             {
                 let (store, ca, url) = (self.store.clone(), ca.clone(), directory.clone());
+                let proxy = self.states.http_proxy.clone();
                 current.insert(self.query(format!("{directory} {contact}"), async move {
-                    acme::update_contact(&store, &ca, &url)
+                    let web = Web::new(proxy.as_ref())?;
+                    acme::update_contact(&store, &web, &ca, &url)
                         .await
                         .map(|()| i64::MAX)
                 }));
@@ -267,8 +270,10 @@ impl Certifier {
                     known.name.clone(),
                     known.certificate.chain.clone(),
                 );
+                let proxy = self.states.http_proxy.clone();
                 current.insert(self.query(identifier.clone(), async move {
-                    let (renew_at, next) = renewal_info::fetch(&url, &identifier).await?;
+                    let web = Web::new(proxy.as_ref())?;
+                    let (renew_at, next) = renewal_info::fetch(&web, &url, &identifier).await?;
                     stored::change(&store, &name, &chain, |it| {
                         it.renew_at = renew_at.unwrap_or(0)
                     })

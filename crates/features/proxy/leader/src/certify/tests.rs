@@ -64,8 +64,10 @@ impl Leader {
 
     /// Runs a new leader's loop until it pauses. Returns how often the CA was called so far.
     async fn settle(&self) -> usize {
-        let mut certifier =
-            Certifier::new(self.store.clone(), FrontStates::new(self.store.clone()));
+        let mut certifier = Certifier::new(
+            self.store.clone(),
+            FrontStates::new(self.store.clone(), None),
+        );
         for _ in 0..10 {
             certifier.start_jobs(&self.asked).await;
             if certifier.finish_jobs().await.is_none() {
@@ -317,7 +319,7 @@ async fn a_record_that_cannot_be_decoded_is_kept_and_nothing_is_ordered_in_its_p
 #[tokio::test]
 async fn a_failed_query_is_repeated_with_backoff_until_it_succeeds() {
     let store = Store::in_memory();
-    let mut certifier = Certifier::new(store.clone(), FrontStates::new(store));
+    let mut certifier = Certifier::new(store.clone(), FrontStates::new(store, None));
     for (failures, seconds) in [(1, 60), (2, 120), (3, 240)] {
         let begun = now();
         let key = certifier.query("a".to_owned(), async { Err("refused".to_owned()) });
