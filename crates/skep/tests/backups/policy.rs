@@ -145,7 +145,10 @@ secrets:
     let dns = "swarm update --acme-dns cloudflare:keys";
     assert!(skep(manager, dns).refused().contains("invalid credentials"));
     skep(manager, &format!("secret update keys {keys}.password")).ok();
-    skep(manager, dns).ok();
+    skep_testkit::eventually("the follower has the new version", || {
+        let output = skep(manager, dns);
+        (output.code == 0).then_some(()).ok_or(output.stderr)
+    });
     for (line, users) in [
         ("secret rm s_staff", "service: s_web"),
         ("secret rm s_restic", "service: s_web"),

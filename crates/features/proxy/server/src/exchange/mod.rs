@@ -346,11 +346,8 @@ fn to_client(
         return Ok(response.map(|body| ResponseBody::passed(body, sent.connection)));
     }
     let Some((client, tunnel)) = client else {
-        let (task, reason) = (
-            sent.task.upstream.address,
-            "the task sent an unrequested 101",
-        );
-        return Err(Failure::bad_gateway(Some(task), reason));
+        let task = Some(sent.task.upstream.address);
+        return Err(Failure::bad_gateway(task, "unrequested protocol upgrade"));
     };
     let task = hyper::upgrade::on(&mut response);
     tokio::spawn(async move {

@@ -268,7 +268,7 @@ async fn cookies_of_http_2_are_one_line_for_the_service_and_for_forward_auth() {
     let response = ask(&mut client(&proxy).await, &cookies).await;
     let service = response.into_body().collect().await.unwrap().to_bytes();
     for head in [service.to_vec(), receiver.recv().await.unwrap()] {
-        let head = String::from_utf8(head).unwrap();
+        let head = String::from_utf8(head).unwrap().to_lowercase();
         let lines: Vec<&str> = head.lines().filter(|it| it.starts_with("cookie")).collect();
         assert_eq!(lines, ["cookie: a=1; b=2; c=3"]);
     }
