@@ -345,3 +345,16 @@ fn a_node_warns_while_it_has_no_address_on_the_ingress_network() {
     manager.docker(&words("service rm s0")).ok();
     await_warning(false);
 }
+
+#[test]
+fn the_only_manager_runs_without_its_address_and_keeps_it() {
+    // Not the standard cluster: with other managers it would wait.
+    let cluster = skep_testkit::Cluster::managers(1).start(env!("CARGO_BIN_EXE_skep"));
+    let mut cluster = cluster.unwrap();
+    let host = &mut cluster.hosts[0];
+    host.stop();
+    ip(host, "-4 addr flush dev eth0");
+    host.start().unwrap();
+    await_active(host);
+    host.docker(&words("network create -d overlay inner")).ok();
+}

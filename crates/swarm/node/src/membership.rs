@@ -114,6 +114,9 @@ pub(crate) fn resume(
                 warn!(%error, "saving the addresses of this node failed");
             }
         }
+        Err(error) if runs_without_address(dir, &settings) => {
+            warn!(%error, "the only manager starts without its address");
+        }
         Err(error) => return MembershipState::Broken(settings, Arc::new(error)),
     }
     let entry = match NodeFiles::new(&config.state_dir).load(kek.as_ref()) {
@@ -144,4 +147,15 @@ pub(crate) fn resume(
         Err(error) => return MembershipState::Broken(settings, Arc::new(error.into())),
     };
     MembershipState::Member(Member::spawn(Arc::clone(config), settings, entry))
+}
+
+/// The only manager needs no other node to run its own tasks, as on a laptop or a restored server. It keeps advertising
+/// the missing address.
+fn runs_without_address(dir: &StateDir, settings: &Settings) -> bool {
+    let own = settings.advertise_addr.to_string();
+    settings.listen_addr.ip().is_unspecified()
+        && settings.data_path_addr.is_none()
+        && dir
+            .peers()
+            .is_ok_and(|peers| matches!(&peers[..], [only] if only.addr == own))
 }
