@@ -2,6 +2,7 @@
 
 mod bucket;
 mod child_guard;
+pub mod conditions;
 pub mod csi;
 pub mod database;
 mod directory;

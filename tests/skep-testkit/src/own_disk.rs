@@ -46,7 +46,11 @@ pub struct FrozenDisk(PathBuf);
 
 impl FrozenDisk {
     pub fn of(host: &Host) -> Result<Self> {
-        let disk = Self(disk_of(host));
+        Self::at(disk_of(host))
+    }
+
+    pub(crate) fn at(mount_point: PathBuf) -> Result<Self> {
+        let disk = Self(mount_point);
         run(Command::new("fsfreeze").arg("-f").arg(&disk.0))?;
         Ok(disk)
     }

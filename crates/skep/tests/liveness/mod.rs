@@ -1,6 +1,7 @@
 //! A node whose cable is pulled: how soon it is noticed, what its swarm does without it, and that it
 //! finds its way back.
 
+mod beside_dockerd;
 pub mod follower;
 
 use std::collections::BTreeSet;
@@ -197,6 +198,8 @@ fn a_node_that_is_cut_off_is_noticed_and_made_whole_when_it_returns() {
         }
     });
 
+    // A node that returns sooner keeps its tasks.
+    std::thread::sleep((noticed + Duration::from_secs(16)).saturating_sub(cut.elapsed()));
     site.cluster.reconnect(2).unwrap();
     eventually("the node is back", || {
         let state = site.third();

@@ -5,11 +5,11 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use skep_testkit::{Host, eventually};
+use skep_testkit::{Host, conditions, eventually};
 
 use crate::soak::peers::run as run_command;
 use crate::soak::schedule::{Fault, Interruption, Process, Target};
-use crate::soak::site::{HOSTS, Site, start_daemon};
+use crate::soak::site::{HOSTS, MANAGERS, Site, start_daemon};
 use crate::soak::{actions, clock, disks, invariants, local_data, outages, probes};
 
 /// Undoes a fault of one host.
@@ -40,6 +40,22 @@ pub fn run(site: &mut Site, fault: Fault, seconds: u64) {
         Fault::PowerLoss(target) => on_host(target, &lose_power),
         Fault::Partition(target) => on_host(target, &partition),
         Fault::OneWayPartition(target) => on_host(target, &drop_incoming),
+        Fault::Stall(target) => on_host(target, &|site, at| {
+            heal_by(conditions::stall(site.host(at)))
+        }),
+        Fault::PacketLoss(target) => on_host(target, &|site, at| {
+            heal_by(conditions::lose_packets(site.host(at), 5))
+        }),
+        Fault::LateInterface(target) => on_host(target, &start_without_address),
+        Fault::SlowDisks => {
+            let ends = Vec::from_iter(
+                site.cluster.hosts[..MANAGERS]
+                    .iter()
+                    .map(conditions::slow_disk),
+            );
+            std::thread::sleep(duration);
+            ends.into_iter().for_each(|end| end());
+        }
         Fault::FullDisk(target) => on_host(target, &disks::fill),
         Fault::DiskHangs(target) => on_host(target, &disks::freeze),
         Fault::DiskFails(target) => on_host(target, &disks::fail),
@@ -108,6 +124,18 @@ fn is_paused(host: &Host) -> bool {
 fn end_daemon(site: &mut Site, index: usize, end: fn(&mut Host)) -> Heal {
     end(&mut site.cluster.hosts[index]);
     Box::new(|site, index| start_daemon(&mut site.cluster.hosts[index]))
+}
+
+fn heal_by(end: conditions::End) -> Heal {
+    Box::new(|_, _| end())
+}
+
+fn start_without_address(site: &mut Site, index: usize) -> Heal {
+    let host = &mut site.cluster.hosts[index];
+    host.kill();
+    let end = conditions::hide_address(host);
+    start_daemon(host);
+    heal_by(end)
 }
 
 fn pause_daemon(site: &mut Site, index: usize) -> Heal {

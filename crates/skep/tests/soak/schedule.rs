@@ -132,6 +132,13 @@ pub enum Fault {
     Partition(Target),
     /// It still sends to the other hosts, and receives nothing from them.
     OneWayPartition(Target),
+    /// The daemon is paused, and the host receives nothing.
+    Stall(Target),
+    PacketLoss(Target),
+    /// The daemon restarts before its host has its address.
+    LateInterface(Target),
+    /// On all managers.
+    SlowDisks,
     FullDisk(Target),
     DiskHangs(Target),
     /// It returns errors until the host reboots.
@@ -206,6 +213,15 @@ pub fn draw(seed: u64, count: u64, has_old_workers: bool) -> Vec<Step> {
             rng.random_range(0..=steps.len()),
             Step::KillDuringRelease(phase),
         );
+    }
+    for fault in [
+        Fault::Stall(target(rng)),
+        Fault::PacketLoss(target(rng)),
+        Fault::LateInterface(target(rng)),
+        Fault::SlowDisks,
+    ] {
+        let step = Step::Fault(fault, rng.random_range(2..=10));
+        steps.insert(rng.random_range(0..=steps.len()), step);
     }
     steps.push(last);
     steps
