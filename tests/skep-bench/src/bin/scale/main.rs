@@ -1,9 +1,10 @@
 //! What networks cost as a swarm grows: real daemons, three managers, default settings. All services share one overlay
 //! network and publish a port. Arguments are numbers of nodes, each with ten tasks; 3 measures memory and traffic instead. `SKEP_BENCH_QUICK=1` only shows that
-//! it runs.
+//! it runs. The largest swarm is also overloaded; with the argument `overload`, only that is done.
 
 mod cpu;
 mod floor;
+mod overload;
 mod swarm;
 mod traffic;
 
@@ -22,7 +23,9 @@ const WAVE: usize = 15;
 
 fn main() -> Result<()> {
     let quick = std::env::var_os("SKEP_BENCH_QUICK").is_some();
-    let chosen = std::env::args().skip(1).map(|it| it.parse());
+    let (overload, chosen): (Vec<_>, Vec<_>) =
+        std::env::args().skip(1).partition(|it| it == "overload");
+    let chosen = chosen.iter().map(|it| it.parse());
     let sizes = match chosen.collect::<Result<Vec<usize>, _>>()? {
         chosen if !chosen.is_empty() => chosen,
         _ if quick => vec![3, 4],
@@ -31,7 +34,7 @@ fn main() -> Result<()> {
     let period = Duration::from_secs(if quick { 1 } else { 60 });
     std::sync::LazyLock::force(&cpu::UNRELATED);
     let _disk = Disk::mount()?;
-    for nodes in sizes {
+    for &nodes in sizes.iter().filter(|_| overload.is_empty()) {
         if nodes <= 3 {
             one_daemon(period)?;
             println!("3 nodes");
@@ -46,7 +49,8 @@ fn main() -> Result<()> {
         );
         measure(&mut Swarm::start(nodes)?, period)?;
     }
-    Ok(())
+    let largest = sizes.into_iter().max().filter(|it| *it > 3);
+    largest.map_or(Ok(()), |nodes| overload::measure(nodes, period / 6))
 }
 
 fn row(what: &str, value: f64, unit: &str) {

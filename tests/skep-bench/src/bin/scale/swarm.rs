@@ -25,6 +25,8 @@ const DEADLINE: Duration = Duration::from_secs(600);
 
 pub struct Swarm {
     pub cluster: Cluster,
+    /// Whether managers have CPU priority and disks in memory.
+    favours_managers: bool,
 }
 
 /// A question may fail while the leader changes.
@@ -64,16 +66,28 @@ fn start_host(host: &mut Host, _flags: &[&str]) -> Result<()> {
 }
 
 impl Swarm {
-    /// Every host has the image.
     pub fn start(nodes: usize) -> Result<Self> {
-        let hosts = Cluster::managers(MANAGERS).workers(nodes.saturating_sub(MANAGERS));
-        let cluster = hosts.started_by(start_host).start(skep_bench::program()?)?;
+        Self::start_with(nodes, true)
+    }
+
+    /// Every host has the image.
+    pub fn start_with(nodes: usize, favours_managers: bool) -> Result<Self> {
+        let mut hosts = Cluster::managers(MANAGERS).workers(nodes.saturating_sub(MANAGERS));
+        if favours_managers {
+            hosts = hosts.started_by(start_host);
+        }
+        let cluster = hosts.start(skep_bench::program()?)?;
         let image = images::busybox()?;
         for host in &cluster.hosts {
             host.docker_with_input(&["import", "-", IMAGE], &image).ok();
         }
-        cluster.hosts[..MANAGERS].iter().try_for_each(prioritize)?;
-        let swarm = Self { cluster };
+        if favours_managers {
+            cluster.hosts[..MANAGERS].iter().try_for_each(prioritize)?;
+        }
+        let swarm = Self {
+            cluster,
+            favours_managers,
+        };
         let network = json!({"Name": NETWORK, "Driver": "overlay", "Attachable": true});
         ask(swarm.follower(), "POST", "/networks/create", Some(&network))?;
         Ok(swarm)
@@ -177,6 +191,10 @@ impl Swarm {
         let leader = self.cluster.leader()?;
         self.cluster.hosts[leader].kill();
         self.cluster.leader()?;
+        if !self.favours_managers {
+            self.cluster.hosts[leader].start()?;
+            return self.await_running();
+        }
         // The daemon inherits this thread's priority, which it needs from its start.
         setpriority_process(None, MANAGER_PRIORITY)?;
         self.cluster.hosts[leader].start()?;
