@@ -8,6 +8,7 @@ use std::sync::atomic::AtomicBool;
 use futures::future::{try_join, try_join_all};
 use parking_lot::Mutex;
 use skep_engine::Engine;
+use skep_objects::reference::Reference;
 
 use crate::BuildError;
 use crate::attestations::Provenance;
@@ -136,8 +137,14 @@ impl Builder {
         drop(exporter);
         drop(build);
         let cache = self.cache.clone();
+        let collects_garbage = self.engine.config().image_gc;
         // The result does not wait for it.
-        tokio::task::spawn_blocking(move || cache.tidy());
+        tokio::task::spawn_blocking(move || {
+            if collects_garbage {
+                cache.remove_superseded();
+            }
+            cache.tidy();
+        });
         result
     }
 
@@ -163,10 +170,20 @@ impl Builder {
             .map_or(Ok(()), Err)?;
         let ignore = reporter.internal(".dockerignore", "[internal] load .dockerignore");
         let ignored = ignore.finish(definition.ignored)?;
+        let name = names.split(',').find_map(|it| Reference::parse(it).ok());
+        let series = name.map(|it| {
+            format!(
+                "{} {} {:?}",
+                it.canonical_name(),
+                options.file,
+                options.target
+            )
+        });
         Ok(Execution {
             engine: self.engine.clone(),
             cache: self.cache.clone(),
             folder_key: format!("{}\0{names}", client.shared_key()),
+            series,
             client,
             reporter,
             options: Arc::new(options),

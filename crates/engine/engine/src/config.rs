@@ -91,6 +91,8 @@ pub struct EngineConfig {
     pub cgroup_parent: String,
     /// Whether systemd makes the cgroups of containers (`native.cgroupdriver=systemd`).
     pub systemd_cgroups: bool,
+    /// Whether images that tasks no longer need, and superseded build cache, are removed.
+    pub image_gc: bool,
     /// Pools for networks without a subnet; Docker's defaults when empty.
     pub default_address_pools: Vec<AddressPool>,
     /// The network of containers that name none.
@@ -211,6 +213,7 @@ impl Default for EngineConfig {
             shim_program: PathBuf::from("/proc/self/exe"),
             cgroup_parent: String::new(),
             systemd_cgroups: false,
+            image_gc: true,
             default_address_pools: Vec::new(),
             default_bridge: DefaultBridge::default(),
             default_network_opts: BTreeMap::new(),

@@ -13,6 +13,8 @@ use crate::BuildError;
 
 /// A folder that no build used for so long is removed.
 const MAX_UNUSED_SECONDS: u64 = 7 * 24 * 3600;
+/// Each new tag or client directory adds one.
+const MAX_FOLDERS: usize = 64;
 
 #[derive(Debug)]
 pub(super) struct Folders {
@@ -71,16 +73,17 @@ impl Folders {
     /// Removes folders that no build has, by `remove`. Recently used ones stay unless `all` is set.
     pub fn sweep(&self, all: bool, remove: impl Fn(&Path) -> Result<(), BuildError>) {
         let used = self.used.lock();
-        for entry in std::fs::read_dir(&self.root)
-            .into_iter()
-            .flatten()
-            .flatten()
-        {
+        let entries = std::fs::read_dir(&self.root).into_iter().flatten();
+        let mut entries: Vec<_> = entries.flatten().collect();
+        let last_used =
+            |entry: &std::fs::DirEntry| entry.metadata().and_then(|it| it.modified()).ok();
+        entries.sort_by_cached_key(last_used);
+        for (newer, entry) in entries.iter().rev().enumerate() {
             let name = entry.file_name().to_string_lossy().into_owned();
-            let modified = entry.metadata().and_then(|meta| meta.modified()).ok();
+            let modified = last_used(entry);
             let modified = modified.and_then(|at| at.duration_since(std::time::UNIX_EPOCH).ok());
             let age = now().saturating_sub(modified.map_or(0, |at| at.as_secs()));
-            if used.contains(&name) || !(all || age > MAX_UNUSED_SECONDS) {
+            if used.contains(&name) || !(all || age > MAX_UNUSED_SECONDS || newer >= MAX_FOLDERS) {
                 continue;
             }
             if let Err(error) = remove(&entry.path()) {

@@ -20,6 +20,7 @@ mod mounts;
 mod record;
 mod snapshots;
 mod store;
+mod superseded;
 
 pub use entries::{CacheEntry, PruneOptions, Pruned};
 pub(crate) use record::{Record, now};

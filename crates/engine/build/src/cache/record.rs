@@ -18,6 +18,8 @@ pub(crate) struct Record {
     pub aliases: Vec<String>,
     /// As users see it.
     pub description: String,
+    /// The step that used it last, by the image that was built and its place in the graph; may be empty.
+    pub step: String,
     /// The snapshot below; may be empty.
     pub parent: String,
     /// Seconds since 1970.

@@ -262,6 +262,7 @@ impl ClassicWork {
             images: stages.images.clone(),
             ignored: Vec::new(),
             folder_key: String::new(),
+            series: None,
             dockerfile: (definition.name.clone(), definition.text.clone()),
             is_cancelled: stages.is_cancelled.clone(),
             reported: Mutex::default(),

@@ -47,6 +47,8 @@ pub(crate) struct Execution {
     pub ignored: Vec<String>,
     /// Names the client's folders among those of others.
     pub folder_key: String,
+    /// The same for all builds of an image, whatever their tags. Without it, no snapshot counts as superseded.
+    pub series: Option<String>,
     /// Name and text.
     pub dockerfile: (Arc<str>, Arc<str>),
     /// Ends work on threads, which cannot be dropped.
@@ -101,6 +103,12 @@ impl Execution {
         move || is_cancelled.load(Ordering::Relaxed)
     }
 
+    fn note_step(&self, id: NodeId, record: &mut Record) {
+        if let Some(series) = &self.series {
+            record.step = format!("{series} {id}");
+        }
+    }
+
     async fn do_step(
         &self,
         id: NodeId,
@@ -117,6 +125,7 @@ impl Execution {
             }
             _ => return Err(BuildError::invalid("a step without a base")),
         };
+        snapshot.change(|record| self.note_step(id, record));
         self.snapshots.lock().push(snapshot.clone());
         Ok(below.with(TreeLayer::Snapshot(snapshot)))
     }
@@ -177,7 +186,10 @@ impl Executor for Execution {
 
     fn find(&self, id: NodeId, key: &str, below: &Tree) -> Option<Tree> {
         let snapshot = self.cache.find(key)?;
-        snapshot.change(Record::touch);
+        snapshot.change(|record| {
+            record.touch();
+            self.note_step(id, record);
+        });
         self.begin(id).cached();
         self.snapshots.lock().push(snapshot.clone());
         Some(below.clone().with(TreeLayer::Snapshot(snapshot)))

@@ -26,6 +26,7 @@ const NOT_IN_FILE: &[&str] = &[
     "dashboard-oidc-secret",
     "dashboard-proxy",
     "help",
+    "image-gc",
     "registry",
     "registry-cert",
     "registry-copies",

@@ -36,6 +36,7 @@ pub(super) fn engine(given: &FlagValues) -> Result<EngineConfig, ConfigError> {
     config.dns_options = given.list("dns-opt");
     config.dns_search = given.list("dns-search");
     config.registries = registries(given)?;
+    config.image_gc = given.flag("image-gc").unwrap_or(config.image_gc);
     config.labels = labels(given)?;
     config.generic_resources = generic_resources(given)?;
     for (name, text) in pairs(given, "add-runtime")? {

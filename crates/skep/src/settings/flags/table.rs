@@ -207,6 +207,11 @@ pub const FLAGS: &[Flag] = &[
         "Seconds to wait when stopping containers (default 15)",
     ),
     applied(
+        "image-gc",
+        Bool,
+        "Remove images that tasks no longer need, and superseded build cache (default true)",
+    ),
+    applied(
         "remote-upgrade",
         Bool,
         "Allow swarm upgrade to replace this program (default true)",
