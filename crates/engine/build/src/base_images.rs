@@ -103,6 +103,7 @@ impl ImageFinder<'_> {
         let options = PullOptions {
             platform: Some(platform.clone()),
             auth,
+            gc_state: None,
         };
         let (sender, mut messages) = mpsc::unbounded_channel();
         let progress = match self.pull_progress {

@@ -231,6 +231,7 @@ impl Adoption {
         }
         self.images.index().rename(|names| {
             for (id, all) in named {
+                names.gc_marks.remove(&id);
                 for name in all {
                     let map = match name.digest() {
                         Some(_) => &mut names.digests,

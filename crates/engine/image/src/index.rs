@@ -11,6 +11,7 @@ use tokio::sync::watch;
 
 use super::ImageError;
 use super::attestations::AttestationRecord;
+use super::gc_mark::GcMark;
 use super::repositories::Repository;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -94,6 +95,9 @@ pub(super) struct Names {
     /// Those of tags from earlier releases and from dockerd are missing.
     #[serde(default)]
     pub tag_infos: BTreeMap<String, TagInfo>,
+    /// By image id. An earlier release drops them when it changes a name, so what the user tags there stays.
+    #[serde(default)]
+    pub gc_marks: BTreeMap<String, GcMark>,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]

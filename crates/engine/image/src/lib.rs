@@ -12,7 +12,7 @@
 //! layers/new-*           layers being unpacked; removed at start
 //! records/<hex>.json     one image: its config, its manifest, its layers
 //! repositories/*.json    what was pushed to this node as to a registry
-//! names.json             tags and digests that lead to images
+//! names.json             tags and digests that lead to images, and marks for garbage collection
 //! ```
 //!
 //! **Invariants.** A record is written after everything it refers to is on disk, and removed before any
@@ -33,6 +33,8 @@ mod fetch;
 mod find;
 #[doc(hidden)]
 pub mod fuzz;
+mod gc;
+mod gc_mark;
 mod growing_file;
 mod host;
 mod image;
@@ -78,6 +80,7 @@ pub use built::{BuiltImage, BuiltLayer, ImagePart, LayerHold, LayerMeasure};
 pub use config::{HistoryEntry, ImageConfig, RootFs};
 pub use download::Download;
 pub use error::ImageError;
+pub use gc_mark::GcState;
 pub use host::host_platform;
 pub use image::Image;
 pub use import::ImportOptions;

@@ -109,7 +109,7 @@ impl Images {
             let reference = reference.or_latest();
             let mut index = self.index();
             let before = index.names.get(&reference).map(str::to_owned);
-            set_tag(&mut index, &reference, id)?;
+            set_tag(&mut index, &reference, id, true)?;
             drop(index);
             if let Some(before) = before.filter(|before| before != id) {
                 let name = reference.familiar();
@@ -122,6 +122,7 @@ impl Images {
             named = true;
         }
         if !named {
+            self.unmark(id)?;
             progress.stream(format!("Loaded image ID: {id}\n"));
             self.emit("load", id, id, self.labels_of(id));
         }

@@ -144,12 +144,13 @@ impl Images {
             reference.tag().unwrap_or("latest"),
             format!("Pulling from {}", reference.path()),
         );
+        let _hold = self.hold_marked(manifest.config().digest().as_ref(), options.gc_state);
         let image = self.receive_image(&document, &manifest).await?;
         let id = image.id().to_owned();
         if let Some(index) = index {
             self.keep_documents(&id, &[index])?;
         }
-        let Some(is_new) = self.name_pulled(reference, &digest, &id)? else {
+        let Some(is_new) = self.name_pulled(reference, &digest, &id, options.gc_state)? else {
             return Ok(None);
         };
         progress.status(format!("Digest: {digest}"));

@@ -8,6 +8,7 @@ use skep_objects::platform::Platform;
 use skep_objects::reference::Reference;
 use tracing::{Instrument as _, debug, info_span};
 
+use super::gc_mark::GcState;
 use super::index::{LayerRecord, Record};
 use super::manifest::{FetchedManifest, INDEX_TYPES, ParsedManifest, choose, parse};
 use super::progress::short;
@@ -21,6 +22,8 @@ pub struct PullOptions {
     /// What it is to run on; this host without one.
     pub platform: Option<Platform>,
     pub auth: RegistryAuth,
+    /// Set in a pull for tasks. Any other makes the image the user's.
+    pub gc_state: Option<GcState>,
 }
 
 #[derive(Debug, Clone)]
@@ -164,7 +167,7 @@ impl Images {
             .iter()
             .map(|layer| layer.digest().to_string());
         let _pins = self.pin(needed.chain([id.clone(), fetched.digest.clone()]));
-        let _hold = self.hold_ahead(&id);
+        let _hold = self.hold_marked(&id, options.gc_state);
         if self.by_id(&id).is_err() {
             self.fetch_image(source, &fetched, &manifest, progress)
                 .await?;
@@ -172,7 +175,7 @@ impl Images {
         if let Some(index) = &index {
             self.keep_documents(&id, &[index])?;
         }
-        let is_new = self.name_pulled(reference, &digest, &id)?;
+        let is_new = self.name_pulled(reference, &digest, &id, options.gc_state)?;
         let is_new = is_new.ok_or_else(|| ImageError::NotFound(id.clone()))?;
         progress.status(format!("Digest: {digest}"));
         Ok(PulledImage { id, digest, is_new })
@@ -201,7 +204,7 @@ impl Images {
             return Ok(None);
         }
         let id = image.id().to_owned();
-        let is_new = self.name_pulled(reference, digest, &id)?;
+        let is_new = self.name_pulled(reference, digest, &id, options.gc_state)?;
         let digest = digest.to_owned();
         Ok(is_new.map(|is_new| PulledImage { id, digest, is_new }))
     }
@@ -213,6 +216,7 @@ impl Images {
         reference: &Reference,
         digest: &str,
         id: &str,
+        gc_state: Option<GcState>,
     ) -> Result<Option<bool>, ImageError> {
         check_tag(reference)?;
         let mut index = self.index();
@@ -232,6 +236,9 @@ impl Images {
             })?;
         }
         index.rename(|names| {
+            if gc_state.is_none() {
+                names.gc_marks.remove(id);
+            }
             names.digests.insert(by_digest, id.to_owned());
             if let Some(tag) = by_tag {
                 names.set_tag(tag, id, false);

@@ -34,7 +34,7 @@ impl Images {
             ParsedManifest::Index(index) => self.receive_index(&document, &index)?,
         };
         let id = image.id().to_owned();
-        if self.name_pulled(reference, &digest, &id)?.is_none() {
+        if self.name_pulled(reference, &digest, &id, None)?.is_none() {
             return Err(ImageError::NotFound(id));
         }
         // It is from another engine, not from a registry.

@@ -10,6 +10,15 @@ use super::store::{Images, now};
 impl Images {
     /// Puts a tag on an image, taking it from another if need be.
     pub fn tag(&self, source: &str, target: &Reference) -> Result<(), ImageError> {
+        self.tag_as(source, target, true)
+    }
+
+    /// The same for a build's own tag, which protects the image from garbage collection only until it moves on.
+    pub fn tag_built(&self, id: &str, target: &Reference) -> Result<(), ImageError> {
+        self.tag_as(id, target, false)
+    }
+
+    fn tag_as(&self, source: &str, target: &Reference, is_by_user: bool) -> Result<(), ImageError> {
         let target = target.clone().or_latest();
         if target.digest().is_some() {
             return Err(ImageError::invalid(
@@ -17,16 +26,12 @@ impl Images {
                 "refusing to create a tag with a digest reference",
             ));
         }
-        let id = self.tag_id(source, &target)?;
-        self.emit("tag", &id, &target.familiar(), self.labels_of(&id));
-        Ok(())
-    }
-
-    fn tag_id(&self, source: &str, target: &Reference) -> Result<String, ImageError> {
         let mut index = self.index();
         let id = find(&index, source)?.id;
-        set_tag(&mut index, target, &id)?;
-        Ok(id)
+        set_tag(&mut index, &target, &id, is_by_user)?;
+        drop(index);
+        self.emit("tag", &id, &target.familiar(), self.labels_of(&id));
+        Ok(())
     }
 }
 
@@ -39,7 +44,12 @@ pub fn check_tag(tag: &Reference) -> Result<(), ImageError> {
 }
 
 /// Puts a tag on an image and notes when.
-pub(super) fn set_tag(index: &mut Index, target: &Reference, id: &str) -> Result<(), ImageError> {
+pub(super) fn set_tag(
+    index: &mut Index,
+    target: &Reference,
+    id: &str,
+    is_by_user: bool,
+) -> Result<(), ImageError> {
     check_tag(target)?;
     let record = index.records.get(id).cloned();
     let record = record.ok_or_else(|| ImageError::NotFound(id.to_owned()))?;
@@ -48,6 +58,9 @@ pub(super) fn set_tag(index: &mut Index, target: &Reference, id: &str) -> Result
         ..record
     })?;
     index.rename(|names| {
+        if is_by_user {
+            names.gc_marks.remove(id);
+        }
         names.set_tag(target.to_string(), id, true);
     })
 }

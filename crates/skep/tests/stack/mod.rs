@@ -5,6 +5,7 @@ mod dialects;
 mod exit_codes;
 mod extras;
 mod image_changes;
+mod image_gc;
 mod image_names;
 mod ports_and_names;
 mod redeploy;

@@ -688,3 +688,24 @@ pub struct LastCopiesResponse {
     #[prost(message, repeated, tag = "1")]
     pub images: ::prost::alloc::vec::Vec<LastCopy>,
 }
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct UnneededRequest {
+    #[prost(string, tag = "1")]
+    pub session_id: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "2")]
+    pub images: ::prost::alloc::vec::Vec<UnusedImage>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UnneededImage {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    /// It has no repository, or another image of its repository is needed.
+    #[prost(bool, tag = "2")]
+    pub is_replaced: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct UnneededResponse {
+    /// Those that no service, task, hook or release names.
+    #[prost(message, repeated, tag = "1")]
+    pub images: ::prost::alloc::vec::Vec<UnneededImage>,
+}

@@ -41,9 +41,13 @@ impl Exporter<'_> {
         for name in &options.names {
             let is_named = images.resolve(&name.to_string());
             if !is_named.is_ok_and(|named| named.id() == image.id()) {
-                images.tag(image.id(), name)?;
+                images.tag_built(image.id(), name)?;
             }
             report.part(&format!("naming to {name}"));
+        }
+        if options.names.is_empty() {
+            // The user knows it by its id.
+            images.unmark(image.id())?;
         }
         images.tell_created(image.id());
         let mut pushed = None;
@@ -136,6 +140,7 @@ impl Exporter<'_> {
         let lock = images.lock_built(&built).await;
         let image = blocking(move || {
             let _lock = lock;
+            let _hold = images.mark_built(&built);
             let image = images.keep_built(built)?;
             if let Some(statements) = statements {
                 // An image from the cache keeps the statements of the build that made it, and so its digest.

@@ -164,6 +164,7 @@ impl CacheReader<'_> {
         let options = PullOptions {
             platform: None,
             auth: auth.map_err(BuildError::client("failed to fetch credentials"))?,
+            gc_state: None,
         };
         let pulled = images.pull(reference, &options, &Progress::none()).await?;
         let adopted = self.adopt(pulled.id).await;

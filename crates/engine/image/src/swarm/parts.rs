@@ -73,7 +73,7 @@ impl Images {
     }
 
     /// Names and digests that lead to an image.
-    pub(super) fn names_of(&self, id: &str) -> Vec<String> {
+    pub(crate) fn names_of(&self, id: &str) -> Vec<String> {
         let index = self.index();
         let record = index.records.get(id);
         record.map_or_else(Vec::new, |record| all_names(&index, record))

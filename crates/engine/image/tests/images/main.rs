@@ -8,6 +8,7 @@ mod adoption;
 mod certificates;
 mod concurrency;
 mod debian_registry;
+mod gc;
 mod layer;
 mod neighbours;
 mod odd;

@@ -132,7 +132,11 @@ async fn pull(client: &Client, node: &str, image: &str) -> Result<(), CliError> 
     let reference = Reference::parse(image).map_err(|error| CliError::new(error.to_string()))?;
     let name = reference.familiar_name();
     let tag = reference.digest().or(reference.tag()).unwrap_or("latest");
-    let query = [("fromImage", name.as_str()), ("tag", tag)];
+    let query = [
+        ("fromImage", name.as_str()),
+        ("tag", tag),
+        ("forTasks", "1"),
+    ];
     let path = format!("/nodes/{node}/engine{}", url("/images/create", &query));
     let bytes = client.stream(Method::POST, &path, &[], None).await?;
     let mut lines = json_lines(bytes);

@@ -12,14 +12,12 @@ pub mod tags;
 
 pub use service::ImagesLeader;
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 use skep_manager::is_dockerd;
 use skep_manager::local_data::DataMove;
-use skep_manager::support::KeptImages;
 use skep_objects::skep_v1::{AdmitRequest, LastCopiesRequest, LastCopy, PartHolder};
 use skep_objects::swarmkit::{Node, node_status::State};
 use skep_store::Store;
@@ -138,23 +136,7 @@ impl ImageParts {
         request: &LastCopiesRequest,
         now: Instant,
     ) -> Result<Vec<LastCopy>, UnreadableRecord> {
-        let view = self.store.view();
-        let records = KeptImages::all(&view).collect::<Result<Vec<_>, _>>()?;
-        let kept: BTreeSet<_> = records.into_iter().flat_map(|it| it.images).collect();
-        // A rollback needs the image from before.
-        let specs = view
-            .services()
-            .flat_map(|service| service.spec.iter().chain(&service.previous_spec));
-        let needed: Vec<(&str, &str)> = specs
-            .filter_map(|spec| {
-                let name = spec.annotations.as_ref()?.name.as_str();
-                Some((name, image_of(spec.task.as_ref()?)?))
-            })
-            .chain(
-                kept.iter()
-                    .map(|(name, image)| (name.as_str(), image.as_str())),
-            )
-            .collect();
+        let needed = needs::needed_images(&self.store.view())?;
         let mut holders = self.holders();
         let images = request.images.iter().filter_map(|image| {
             let names = ImageNames::new(&image.names);
@@ -170,8 +152,8 @@ impl ImageParts {
             }
             Some(LastCopy {
                 id: image.id.clone(),
-                service: (*service).to_owned(),
-                image: (*called).to_owned(),
+                service: service.clone(),
+                image: called.clone(),
             })
         });
         Ok(images.collect())

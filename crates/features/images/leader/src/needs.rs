@@ -2,12 +2,66 @@
 
 use std::collections::BTreeSet;
 
+use skep_manager::support::KeptImages;
 use skep_objects::reference::{Reference, is_digest, is_hex_id};
+use skep_objects::skep_v1::{UnneededImage, UnusedImage};
 use skep_objects::swarmkit::TaskSpec;
+use skep_store::View;
+use skep_store::records::{Record as _, UnreadableRecord};
 
 /// The image of a task, as its spec names it. Not all tasks have one.
 pub(super) fn image_of(spec: &TaskSpec) -> Option<&str> {
     Some(&spec.container_spec()?.image)
+}
+
+/// Pairs of a service's name and an image that it runs, waits for, or may roll back to.
+pub(super) fn needed_images(view: &View) -> Result<Vec<(String, String)>, UnreadableRecord> {
+    let records = KeptImages::all(view).collect::<Result<Vec<_>, _>>()?;
+    let kept: BTreeSet<_> = records.into_iter().flat_map(|it| it.images).collect();
+    let specs = view
+        .services()
+        .flat_map(|service| service.spec.iter().chain(&service.previous_spec));
+    let named = specs.filter_map(|spec| {
+        let name = spec.annotations.as_ref()?.name.clone();
+        Some((name, image_of(spec.task.as_ref()?)?.to_owned()))
+    });
+    Ok(named.chain(kept).collect())
+}
+
+/// Those of a node's images that nothing in the store names.
+pub(super) fn unneeded_images(
+    view: &View,
+    images: &[UnusedImage],
+) -> Result<Vec<UnneededImage>, UnreadableRecord> {
+    let of_services = needed_images(view)?;
+    let mut needed: BTreeSet<&str> = of_services.iter().map(|(_, it)| it.as_str()).collect();
+    // After two paused updates, tasks run an image that neither spec has.
+    for task in view.tasks() {
+        needed.extend(task.spec.as_ref().and_then(|spec| image_of(spec)));
+    }
+    Ok(not_among(&needed, images))
+}
+
+fn not_among(needed: &BTreeSet<&str>, images: &[UnusedImage]) -> Vec<UnneededImage> {
+    let repository = |name: &str| Reference::parse(name).ok().map(|it| it.canonical_name());
+    let repositories: BTreeSet<_> = needed.iter().copied().map(repository).collect();
+    let unneeded = images.iter().filter(|image| {
+        let (names, id) = (
+            ImageNames::new(&image.names),
+            image.id.trim_start_matches("sha256:"),
+        );
+        !needed
+            .iter()
+            .any(|it| names.include(it) || id.starts_with(it.trim_start_matches("sha256:")))
+    });
+    let answers = unneeded.map(|image| {
+        let mut pulled = image.names.iter().filter(|it| it.contains('@'));
+        UnneededImage {
+            id: image.id.clone(),
+            is_replaced: pulled.all(|it| repositories.contains(&repository(it))),
+        }
+    });
+    answers.collect()
 }
 
 /// What an image is called on a node: by digests, whatever name is before them, and by tags.
@@ -70,6 +124,29 @@ fn full_tag(name: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_unneeded_image_is_replaced_if_its_repository_is_still_needed() {
+        let digest = |digit: &str| format!("sha256:{}", digit.repeat(64));
+        let images = [UnusedImage {
+            id: digest("a"),
+            names: vec![format!("docker.io/library/shop@{}", digest("1"))],
+            goes: false,
+        }];
+        for (needed, is_replaced) in [
+            (format!("other:1@{}", digest("1")), None),
+            ("a".repeat(12), None),
+            (format!("shop:2@{}", digest("2")), Some(true)),
+            ("other".to_owned(), Some(false)),
+        ] {
+            let found = not_among(&BTreeSet::from([needed.as_str()]), &images);
+            assert_eq!(
+                found.first().map(|it| it.is_replaced),
+                is_replaced,
+                "{needed}"
+            );
+        }
+    }
 
     #[test]
     fn a_digest_says_what_is_meant_and_a_tag_only_without_one() {

@@ -3,7 +3,7 @@
 use skep_manager::{Sessions, support::LeaderPart};
 use skep_objects::skep_v1::{
     AdmitRequest, AdmitResponse, ImageReport, ImageReportAnswer, LastCopiesRequest,
-    LastCopiesResponse, LocateRequest, LocateResponse,
+    LastCopiesResponse, LocateRequest, LocateResponse, UnneededRequest, UnneededResponse,
 };
 use skep_rpc::{caller_of, skep_v1::images_server};
 use tokio::time::Instant;
@@ -11,6 +11,7 @@ use tonic::{Request, Response, Status};
 
 use super::ImageParts;
 use super::holders::{Part, PartsReport};
+use super::needs::unneeded_images;
 
 /// Nodes that one request may say did not give a part.
 const MAX_FAILED: usize = 64;
@@ -96,6 +97,20 @@ impl images_server::Images for ImagesServer {
         let images = images.last_copies(&node, &request.into_inner(), Instant::now());
         let images = images.map_err(|it| Status::failed_precondition(it.to_string()))?;
         Ok(Response::new(LastCopiesResponse { images }))
+    }
+
+    async fn unneeded(
+        &self,
+        request: Request<UnneededRequest>,
+    ) -> Result<Response<UnneededResponse>, Status> {
+        let view = self.images.get()?.store.view();
+        let node = caller_of(&request)?.node_id;
+        let request = request.into_inner();
+        // A deposed leader does not know what its successor has assigned to the node.
+        self.sessions.check(&node, &request.session_id)?;
+        let images = unneeded_images(&view, &request.images);
+        let images = images.map_err(|it| Status::failed_precondition(it.to_string()))?;
+        Ok(Response::new(UnneededResponse { images }))
     }
 }
 

@@ -4,7 +4,9 @@
 //! - `report`: tells the managers what is here.
 //! - `neighbours`: asks them who has what, for pulls of this host.
 //! - `leader`: repeats such requests during an election.
+//! - `gc`: removes images that tasks no longer need.
 
+mod gc;
 mod leader;
 mod neighbours;
 mod report;
@@ -28,6 +30,7 @@ use tonic::transport::Channel;
 /// Serves this host's content, and finds what it lacks.
 struct ImageExchange {
     images: Images,
+    collects_garbage: bool,
     identity: NodeIdentity,
     port: Arc<NodePort>,
     registry: Registry,
@@ -55,6 +58,7 @@ pub fn start(context: &ServiceContext<'_>, status: StatusHandle) -> Arc<dyn Node
         registry: Registry::new(images.clone()),
         pushed: Registry::of_repositories(images.clone()),
         images,
+        collects_garbage: context.engine.config().image_gc,
         identity: context.identity.clone(),
         port: Arc::clone(context.port),
         managers: watch::Sender::new(None),
@@ -72,7 +76,10 @@ pub fn start(context: &ServiceContext<'_>, status: StatusHandle) -> Arc<dyn Node
 #[async_trait]
 impl NodeService for ImageExchange {
     async fn run_session(self: Arc<Self>, session: &ManagerSession) -> tonic::Status {
-        self.attend(session).await
+        tokio::select! {
+            status = self.attend(session) => status,
+            never = gc::run(&self.images, session), if self.collects_garbage => match never {},
+        }
     }
 
     fn accepts(&self, stream: &NodeStream) -> bool {

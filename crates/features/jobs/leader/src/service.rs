@@ -69,6 +69,7 @@ impl WriteHooks for Jobs {
         for job in one_off::of_service(tx, &service.id) {
             one_off::remove(tx, &job)?;
         }
+        skep_manager::support::keep_images(tx, &[HookState::PREFIX, &service.id].concat(), &[])?;
         HookState::default().save(tx, &service.id)?;
         ScheduleState::default().save(tx, &service.id)
     }

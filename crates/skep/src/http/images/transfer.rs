@@ -4,7 +4,7 @@ use std::io::Read;
 
 use serde_json::Map;
 use skep_api::Operation;
-use skep_image::{ImageError, ImportOptions, Progress, PullOptions};
+use skep_image::{GcState, ImageError, ImportOptions, Progress, PullOptions};
 use skep_objects::ErrorKind;
 use skep_objects::reference::Reference;
 use tokio_util::io::SyncIoBridge;
@@ -33,6 +33,7 @@ pub async fn create(call: Call) -> Result<Response> {
     let options = PullOptions {
         platform: platform(&call, ApiVersion(1, 32))?,
         auth: call.api.pull_auth(call.registry_auth(), name),
+        gc_state: call.query.flag("forTasks").then_some(GcState::Deployed),
     };
     let images = call.api.images().clone();
     let work = |progress| async move {

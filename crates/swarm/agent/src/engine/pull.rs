@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use skep_image::{ImageError, Images, Progress, PullOptions, RegistryAuth};
+use skep_image::{GcState, ImageError, Images, Progress, PullOptions, RegistryAuth};
 use skep_objects::platform::Platform;
 use skep_objects::reference::Reference;
 use skep_objects::swarmkit::ContainerSpec;
@@ -169,6 +169,7 @@ impl Puller {
         let options = PullOptions {
             platform: None,
             auth,
+            gc_state: Some(GcState::Deployed),
         };
         self.images
             .pull(reference, &options, &Progress::none())

@@ -2025,6 +2025,27 @@ pub mod images_client {
             req.extensions_mut().insert(GrpcMethod::new("skep.v1.Images", "LastCopies"));
             self.inner.unary(req, path, codec).await
         }
+        pub async fn unneeded(
+            &mut self,
+            request: impl tonic::IntoRequest<::skep_objects::skep_v1::UnneededRequest>,
+        ) -> std::result::Result<
+            tonic::Response<::skep_objects::skep_v1::UnneededResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/skep.v1.Images/Unneeded");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("skep.v1.Images", "Unneeded"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -2066,6 +2087,13 @@ pub mod images_server {
             request: tonic::Request<::skep_objects::skep_v1::LastCopiesRequest>,
         ) -> std::result::Result<
             tonic::Response<::skep_objects::skep_v1::LastCopiesResponse>,
+            tonic::Status,
+        >;
+        async fn unneeded(
+            &self,
+            request: tonic::Request<::skep_objects::skep_v1::UnneededRequest>,
+        ) -> std::result::Result<
+            tonic::Response<::skep_objects::skep_v1::UnneededResponse>,
             tonic::Status,
         >;
     }
@@ -2320,6 +2348,54 @@ pub mod images_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = LastCopiesSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/skep.v1.Images/Unneeded" => {
+                    #[allow(non_camel_case_types)]
+                    struct UnneededSvc<T: Images>(pub Arc<T>);
+                    impl<
+                        T: Images,
+                    > tonic::server::UnaryService<
+                        ::skep_objects::skep_v1::UnneededRequest,
+                    > for UnneededSvc<T> {
+                        type Response = ::skep_objects::skep_v1::UnneededResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<
+                                ::skep_objects::skep_v1::UnneededRequest,
+                            >,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Images>::unneeded(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = UnneededSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use skep_api::{ApiVersion, Call};
-use skep_image::{ImageError, Progress, PullOptions, RegistryAuth};
+use skep_image::{GcState, ImageError, Progress, PullOptions, RegistryAuth};
 use skep_objects::reference::{Reference, is_digest, is_hex_id};
 use skep_objects::service_image::{KEEP_IMAGE, STACK_IMAGE_LABEL};
 use skep_objects::swarmkit::{ContainerSpec, ImageResolution, Service, ServiceSpec};
@@ -288,9 +288,11 @@ async fn copy_here(call: &Call, name: &Reference, digest: &str) -> Option<String
             Reference::parse(&format!("{name}@{digest}"))?,
         );
         if !images.is_made_here_too(&pinned).await {
-            images
-                .pull(&pinned, &PullOptions::default(), &Progress::none())
-                .await?;
+            let options = PullOptions {
+                gc_state: Some(GcState::Requested),
+                ..PullOptions::default()
+            };
+            images.pull(&pinned, &options, &Progress::none()).await?;
         }
         Ok::<_, ImageError>(())
     };

@@ -85,6 +85,7 @@ pub async fn built(
     name: &Reference,
     looked_up: Option<&str>,
 ) -> Result<Resolved, ImageError> {
+    api.images().mark_requested(name);
     let tag = api.images().local_tag(name);
     let digest = match (looked_up, &tag) {
         (Some(digest), _) => digest.to_owned(),

@@ -3,7 +3,7 @@
 mod for_release;
 mod run;
 
-use skep_manager::support::{ControlError, Hold, hold_back_image, update_service};
+use skep_manager::support::{ControlError, Hold, hold_back_image, keep_images, update_service};
 use skep_objects::swarmkit::service_spec::Mode;
 use skep_objects::swarmkit::update_service_request::Rollback;
 use skep_objects::swarmkit::{Service, ServiceSpec, UpdateServiceRequest};
@@ -107,6 +107,8 @@ pub fn intercept(tx: &mut Tx, stored: &Service, request: &UpdateServiceRequest) 
 
 fn save(tx: &mut Tx, id: &str, state: &HookState) -> Result<()> {
     Hold::set(tx, id, HOLD_REASON, state.is_first)?;
+    let pending = state.pending.as_ref().map(|it| &it.0);
+    keep_images(tx, &[HookState::PREFIX, id].concat(), pending.as_slice())?;
     Ok(state.save(tx, id)?)
 }
 
