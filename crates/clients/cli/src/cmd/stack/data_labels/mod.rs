@@ -9,7 +9,8 @@ use serde_json::{Value, json};
 use skep_client::escape;
 use skep_objects::local_data::{NEVER, is_data_path};
 use skep_objects::{
-    AUTOSCALE_MAX_LABEL, DATA_LABEL, LOST_AFTER_LABEL, PORTS_LABEL, bound_ports, go_duration,
+    AUTOSCALE_MAX_LABEL, COMPOSE_LABEL, DATA_LABEL, LOST_AFTER_LABEL, PORTS_LABEL, bound_ports,
+    go_duration,
 };
 
 use crate::cmd::objects::text;
@@ -115,17 +116,19 @@ fn list_sources(stack: &mut Stack, volumes: &Volumes) -> Vec<String> {
     warnings
 }
 
-/// For each service, its local volumes, and the project paths that it uses and some service writes to.
+/// For each service, its local volumes, and the paths that it uses and some service writes to.
 fn used_sources(stack: &Stack, volumes: &Volumes) -> Vec<Sources> {
-    let all = stack
-        .services
-        .iter()
-        .filter(|it| !is_exempt(it))
-        .flat_map(mounts);
+    let all = stack.services.iter().filter(|it| !is_exempt(it));
     let data: BTreeSet<&str> = all
-        .filter(|it| storage(it, volumes) == Storage::Local)
-        .map(|it| text(it, "/Source"))
-        .filter(|it| !it.starts_with('/') || stack.project_paths.contains(*it))
+        .flat_map(|spec| mounts(spec).map(move |it| (spec, it)))
+        .filter(|(_, it)| storage(it, volumes) == Storage::Local)
+        .filter_map(|(spec, it)| {
+            let source = text(it, "/Source");
+            // Several replicas with an absolute path suggest shared storage.
+            let is_single = spec["Labels"][COMPOSE_LABEL] == "true" && replicas(spec) <= 1;
+            (is_single || !source.starts_with('/') || stack.project_paths.contains(source))
+                .then_some(source)
+        })
         // A template gives each task its own source.
         .filter(|it| !it.contains("{{"))
         .collect();

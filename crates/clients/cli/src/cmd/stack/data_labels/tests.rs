@@ -84,3 +84,18 @@ fn only_a_new_single_replica_with_local_data_starts_to_wait_for_its_node() {
         assert_eq!(waits, [expected, expected, false], "{service:?}");
     }
 }
+
+#[test]
+fn a_single_replica_of_a_compose_project_stays_with_its_absolute_paths() {
+    let compose = "deploy: {labels: {skep.compose: 'true'}}";
+    check(
+        &[("/srv:/a /run/a:/b /opt:/c:ro", compose); 2],
+        &["/srv"; 2],
+        0,
+    );
+    check(
+        &[("/srv:/a", &format!("{compose}\n    scale: 2"))],
+        &[""],
+        0,
+    );
+}
