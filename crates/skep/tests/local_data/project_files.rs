@@ -17,6 +17,11 @@ services:
     stop_signal: TERM
     environment: ['TEXT={{ title }}']
     volumes: ['./scripts:/scripts:ro', './state:/state', /anonymous]
+  db:
+    image: IMAGE
+    command: sleep 10000
+    stop_signal: KILL
+    volumes: ['./db.conf:/db.conf:ro', /data]
   once:
     image: IMAGE
     command: sh -c 'test -x /scripts/run'
@@ -32,6 +37,7 @@ fn project_files_roll_out_and_written_data_stays() {
     let (file, script) = (project.join("compose.yml"), project.join("scripts/run"));
     fs::create_dir_all(project.join("scripts")).unwrap();
     fs::write(&file, FILE.replace("IMAGE", IMAGE)).unwrap();
+    fs::write(project.join("db.conf"), "text").unwrap();
     let deploy = |revision: u32, state: &str| {
         let text = format!(
             "#!/bin/sh\ntrap 'exit 0' TERM\nprintf {revision} >>/state\nprintf {revision} >>/anonymous/log\nsleep 10000 &\nwait\n"
@@ -66,6 +72,14 @@ fn project_files_roll_out_and_written_data_stays() {
     assert!(errors.contains("project/state"), "{errors}");
     deploy(2, "replaced");
     assert_eq!(await_app("12 12 {{ title }}").1, id);
+
+    let other = cluster
+        .hosts
+        .iter()
+        .find(|it| containers(it, "shop_db").is_empty())
+        .unwrap();
+    skep(manager, &format!("service move shop_db {}", other.name));
+    assert_eq!(containers(other, "shop_db").len(), 1);
 
     // It exits with 0, as in a reboot.
     docker(host, &format!("stop {id}"));

@@ -3,6 +3,7 @@
 use skep_local_data::{Assignments, MoveAssignment};
 use skep_manager::local_data::{DataMove, DataSlot, Inventory, PathSearch};
 use skep_manager::registries::credentials_for;
+use skep_objects::project_files::mount_target;
 use skep_objects::swarmkit::mount;
 use skep_store::View;
 use skep_store::records::Record as _;
@@ -66,10 +67,12 @@ fn add_needs(view: &View, slot: &DataSlot, assignment: &mut MoveAssignment) -> O
     assignment
         .images
         .insert(container.image.clone(), auth.unwrap_or_default());
+    // The target gets project files with the task.
+    let shipped = Vec::from_iter(container.secrets.iter().filter_map(mount_target));
     let binds = container
         .mounts
         .iter()
-        .filter(|it| it.r#type() == mount::Type::Bind);
+        .filter(|it| it.r#type() == mount::Type::Bind && !shipped.contains(&&*it.target));
     let paths = binds.map(|it| slot.expand(&it.source));
     assignment
         .paths
