@@ -68,7 +68,15 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
     for spec in &stack.services {
         crate::cmd::manager_support::check_service(context, spec).await?;
     }
-    check_and_deploy(context, matches, &stack, &loaded.builds, running, resolve).await
+    let deployed =
+        check_and_deploy(context, matches, &stack, &loaded.builds, running, resolve).await;
+    deployed.map_err(|mut error| {
+        if loaded.dialect != Dialect::Compose && error.message.contains("bind source path does not exist") {
+            error.message += "\nDocker's format neither copies nor creates mounted paths. For a Compose project, \
+                remove the stack, and deploy it with --dialect compose.";
+        }
+        error
+    })
 }
 
 async fn check_and_deploy(
