@@ -53,6 +53,11 @@ fn an_application_is_released_as_a_whole() {
         "db key-1,hook 1 key-1,app 1 key-1,app 1 key-1"
     );
 
+    let broken = "mkdir z; printf 'FROM box:1\\nRUN false' >z/Dockerfile; echo 'services: {z: {build: z}}' >z.yml";
+    sh(host, &format!("{broken}; V=half {DEPLOY} -c z.yml shop")).refused();
+    sh(host, "skep service update -q --force shop_worker").ok();
+    assert_eq!(started(host), "app 1 key-1");
+
     let refusal = sh(host, &format!("V=badsql {DEPLOY} shop")).refused();
     assert_has(
         &refusal,

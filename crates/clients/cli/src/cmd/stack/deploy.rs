@@ -7,6 +7,7 @@ use skep_client::escape;
 use skep_objects::ids::new_id;
 use skep_release::Options;
 
+use super::builds::build_images;
 use super::digests::Digests;
 use super::dry_run::{DryRun, check_new_images};
 use super::remove::list;
@@ -23,7 +24,6 @@ use crate::compose::{Build, Dialect, LoadOptions, Project, Stack, convert};
 use crate::context::Context;
 use crate::error::CliError;
 use crate::grammar::Matches;
-use crate::opts::{pinned_build, service_auth_header};
 use crate::program;
 
 pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
@@ -145,30 +145,6 @@ pub(super) fn release_options(prune: bool, atomic: bool) -> Options {
         atomic,
         timeout_seconds: None,
     }
-}
-
-async fn build_images(
-    context: &Context,
-    builds: &[Build],
-    matches: &Matches,
-) -> Result<Digests, CliError> {
-    let (is_dry, quiet) = (matches.flag("dry-run"), matches.flag("quiet"));
-    let mut built = Digests::new();
-    for build in builds {
-        context.report(&format!(
-            "{} image {}",
-            if is_dry { "Would build" } else { "Building" },
-            build.image
-        ));
-        if !is_dry {
-            crate::cmd::build::with_arguments(context, &build.arguments, quiet).await?;
-            let auth =
-                service_auth_header(context, &build.image, matches.flag("with-registry-auth"))?;
-            let pinned = pinned_build(context, &build.image, &auth).await;
-            built.insert(tagged(&build.image), pinned);
-        }
-    }
-    Ok(built)
 }
 
 /// Adds the labels that only the Compose Specification gives to services. Returns warnings.

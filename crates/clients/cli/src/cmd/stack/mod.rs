@@ -1,5 +1,6 @@
 //! `stack`: services, networks, secrets and configs out of one file.
 
+mod builds;
 mod compose_defaults;
 mod data_labels;
 mod dependencies;
