@@ -89,7 +89,10 @@ fn an_application_is_released_as_a_whole() {
         "Secret of shop_db: shop_key.v2 -> shop_key",
     );
     assert_eq!(started(host).matches("app 1 key-1").count(), 2);
-    // The newest version has this content already.
+    let names = "docker $create -d --name new --replicas 0 -e K=secret://shop_key box:1 true >&2
+        docker service inspect -f '{{range .Spec.TaskTemplate.ContainerSpec.Secrets}}{{.SecretName}}{{end}}' new
+        docker service rm new >&2";
+    assert_eq!(sh(host, names).ok(), "shop_key");
     sh(host, "skep secret update shop_key key").ok();
     assert_eq!(
         started(host),

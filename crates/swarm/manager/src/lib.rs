@@ -90,7 +90,7 @@ pub mod support {
     pub use crate::orchestrator::slot::{SlotKey, is_live, is_over};
     pub use crate::pre_deploy::{HookStatus, PreDeploy};
     pub use crate::scheduler::feasibility::Feasibility;
-    pub use crate::versions::{newest_config, newest_secret, newest_secret_of};
+    pub use crate::versions::{make_newest, newest_config, newest_secret, newest_secret_of};
 }
 
 /// Where the local data of services is, and its moves.

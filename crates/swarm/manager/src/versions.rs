@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
+use skep_objects::labels::STACK;
 use skep_objects::swarmkit::{Annotations, Config, Secret};
 use skep_objects::{VERSION_LABEL, VERSION_OF_LABEL};
-use skep_store::View;
+use skep_store::{Tx, TxError, View};
 
 pub fn newest_secret<'a>(view: &'a View, name: &str) -> Option<&'a Secret> {
     newest_secret_of(view.secrets().map(Arc::as_ref), name)
@@ -34,6 +35,43 @@ pub(crate) fn supersede<'a>(
     if let Some(last) = versions.filter_map(number).max() {
         new.labels
             .insert(VERSION_LABEL.to_owned(), last.saturating_add(1).to_string());
+    }
+}
+
+/// Makes the secret or config with this id the newest version, if it belongs to this stack.
+pub fn make_newest(tx: &mut Tx, stack: &str, id: &str) -> Result<(), TxError> {
+    let secret = tx.secret(id).and_then(|it| it.annotations());
+    let own = secret.or_else(|| tx.config(id)?.annotations());
+    let Some(mut own) = own
+        .filter(|it| it.labels.get(STACK).is_some_and(|it| it == stack))
+        .cloned()
+    else {
+        return Ok(());
+    };
+    let (name, is_secret) = (
+        own.labels.get(VERSION_OF_LABEL).unwrap_or(&own.name),
+        secret.is_some(),
+    );
+    let newest = match is_secret {
+        true => newest_secret(tx, name).and_then(|it| it.annotations()),
+        false => newest_config(tx, name).and_then(|it| it.annotations()),
+    };
+    let Some(last) = newest.filter(|it| it.name != own.name).and_then(number) else {
+        return Ok(());
+    };
+    own.labels
+        .insert(VERSION_LABEL.to_owned(), last.saturating_add(1).to_string());
+    match is_secret {
+        true => tx
+            .edit_secret(id, |it| {
+                it.spec.get_or_insert_default().annotations = Some(own)
+            })
+            .map(drop),
+        false => tx
+            .edit_config(id, |it| {
+                it.spec.get_or_insert_default().annotations = Some(own)
+            })
+            .map(drop),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use prost::Message as _;
 use skep_manager::LeaderServices;
-use skep_manager::support::{ControlError, hold_back_image};
+use skep_manager::support::{ControlError, hold_back_image, make_newest};
 use skep_objects::project_files::mount_target;
 use skep_release::{Options, Release, RollbackRequest, State};
 use skep_store::records::NamedRecord as _;
@@ -131,6 +131,13 @@ fn roll_back(
     let current = history::current_specs(tx, stack)?;
     history::add_current(tx, stack, &current, false)?;
     current.iter().try_for_each(|it| hold_back_image(tx, it))?;
+    // Otherwise the next use of a name would get the content that is being rolled back.
+    for container in wanted.iter().filter_map(|it| it.container_spec()) {
+        let secrets = container.secrets.iter().map(|it| &it.secret_id);
+        for id in secrets.chain(container.configs.iter().map(|it| &it.config_id)) {
+            make_newest(tx, stack, id)?;
+        }
+    }
     let mut listed = Vec::new();
     for (name, entry) in &mut all.services {
         if prepare_rollback(tx, features, &mut entry.spec.0)? {

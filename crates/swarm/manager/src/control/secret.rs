@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use skep_objects::labels::STACK;
 use skep_objects::{
     api::error::IMMUTABLE,
     ids::new_id,
@@ -90,6 +91,21 @@ pub fn update(tx: &mut Tx, request: UpdateSecretRequest) -> Answer<UpdateSecretR
             "the label {REGISTRY_LABEL} cannot be changed: it prevents services from reading the credentials"
         )));
     }
+    // `docker stack deploy` knows only the first version.
+    let stack = spec
+        .annotations
+        .as_ref()
+        .and_then(|it| it.labels.get(STACK));
+    let deployed_stack = stack.filter(|_| !spec.data.is_empty()).cloned();
+    if deployed_stack.is_some()
+        && let Some(newest) = crate::versions::newest_secret(tx, &name(&stored).unwrap_or_default())
+        && newest.id != secret.id
+        && other_data
+    {
+        return Err(ControlError::Invalid(format!(
+            "{IMMUTABLE}: this secret has a newer version, which only `skep stack deploy` can use"
+        )));
+    }
     if name(&spec) != name(&stored) || other_data || spec.driver != stored.driver {
         return Err(ControlError::Invalid(IMMUTABLE.to_owned()));
     }
@@ -99,7 +115,12 @@ pub fn update(tx: &mut Tx, request: UpdateSecretRequest) -> Answer<UpdateSecretR
         annotations: crate::versions::keeping_number(spec.annotations, stored.annotations.as_ref()),
         ..stored
     });
-    let secret = tx.update_secret(changed)?;
+    tx.update_secret(changed)?;
+    // The deployment mounts this version, so `secret://` variables have to get it too.
+    if let Some(stack) = deployed_stack {
+        crate::versions::make_newest(tx, &stack, &secret.id)?;
+    }
+    let secret = find(tx, &secret.id)?.clone();
     Ok(UpdateSecretResponse {
         secret: Some(without_data(&secret)),
     })
