@@ -5,8 +5,9 @@ use std::time::Duration;
 use skep_store::{Store, raft::RaftNode};
 use tracing::{error, warn};
 
-/// How long one transaction may keep other writers waiting. The largest ones take about a second.
-const STALL_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long one transaction may keep other writers waiting. The largest ones take about a second, but many times that on an
+/// overloaded host, where the next leader would only begin them again.
+const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Runs for the life of the manager: a stalled manager that is elected again steps down again.
 pub(super) async fn watch(store: &Store, node: &RaftNode) {
