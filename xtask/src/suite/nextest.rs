@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::Value;
 
 use super::failures::Failures;
-use super::selection::Selection;
+use super::selection::{FEATURES, Selection};
 use crate::command::{cargo, output, remove_package_variables, repository, run};
 use crate::compiler::{self, Purpose};
 use crate::tools::{self, NEXTEST_VERSION};
@@ -66,6 +66,9 @@ impl Nextest {
 
     /// The error has each failed test, its message, and the command that repeats it.
     pub fn run(&self, selection: &Selection) -> Result<()> {
+        if self.tier == Tier::Full {
+            build_packaging()?;
+        }
         let mut nextest = self.command("run", selection)?;
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         nextest.arg(format!("--test-threads={}", cores * TESTS_PER_CORE));
@@ -132,6 +135,14 @@ impl Nextest {
         compiler::set_wrapper(&mut command, Purpose::Lint)?;
         Ok(command)
     }
+}
+
+/// A test of another crate runs this program, so nextest does not build it.
+fn build_packaging() -> Result<()> {
+    let mut build = cargo(&["build", "--locked", "--package=skep-packaging", FEATURES]);
+    remove_package_variables(&mut build);
+    compiler::set_wrapper(&mut build, Purpose::Lint)?;
+    run(&mut build)
 }
 
 /// Whether this process has `CAP_SYS_RESOURCE`, which the tests marked `ignore` need.

@@ -9,7 +9,7 @@ use super::sources::{Package, TestFunction};
 use crate::command::{output, repository};
 
 /// Selecting this package gives all dependencies the features that they have in a build of the whole workspace.
-const FEATURES: &str = "--package=skep-features";
+pub const FEATURES: &str = "--package=skep-features";
 
 /// Arguments for nextest.
 pub struct Selection(Vec<String>);
