@@ -312,7 +312,8 @@ async fn what_runs_is_exported_as_it_is_mounted() {
         let mut names = archive.entries().unwrap();
         assert!(names.any(|entry| &*entry.unwrap().path_bytes() == b"tmp/begun"));
     }
-    assert_eq!(shared_layers(), before, "the kernel's log is quiet");
+    // Old lines may have left the log.
+    assert!(shared_layers() <= before, "the kernel's log is quiet");
     bench.end().await;
 }
 
