@@ -14,7 +14,7 @@ fn get(target: &str) -> Request {
     Request::new(&format!("http://a.test/{target}"))
 }
 
-/// Requests, each with the status that both proxies must answer.
+/// Requests, each with the status that skep must answer.
 fn requests() -> Vec<(Request, u16)> {
     let served = "?q=up{job=\"x\"}<1>2 folded many large space bare old repeated both";
     let mut all: Vec<_> = served.split(' ').map(|it| (get(it), 200)).collect();
@@ -58,10 +58,14 @@ fn unusual_messages_pass_as_in_traefik_and_open_requests_outlast_an_update() {
     let mut server = ChildGuard(server.stdout(Stdio::piped()).spawn().unwrap());
     await_status(host, &[get("")], 200);
     for (request, status) in requests() {
-        let [theirs, ours] = ask(host, std::slice::from_ref(&request)).map(|mut it| {
+        let [mut theirs, ours] = ask(host, std::slice::from_ref(&request)).map(|mut it| {
             let mut it = it.remove(0);
             (it.status, it.body == "hello", it.headers.remove("x-answer"))
         });
+        // Traefik answers an invalid response with 500. RFC 9112, 6.3, asks for 502.
+        if theirs.0 == 500 {
+            theirs.0 = 502;
+        }
         assert_eq!(ours, theirs, "{request:?}");
         assert_eq!((ours.0, ours.1), (status, status != 502), "{request:?}");
     }
