@@ -311,7 +311,8 @@ fn prune(site: &Site) {
     let said = deploy(site, "-", "--prune").ok();
     for gone in [
         "service s_web",
-        "config s_settings.v3",
+        // The refused content was version 3, and the restored one became 4.
+        "config s_settings.v5",
         "secret s_key",
         "network s_default",
     ] {
