@@ -155,9 +155,17 @@ impl Scheduler {
         };
         match needs.refusal_by_others(state, here) {
             None => self.assign_in_turn(task, (node, at), needs, pass),
-            Some(_) if has_predecessor(pass.tx, task, node) => self.wait(task, node, "", pass),
+            Some(_) if has_predecessor(pass.tx, task, node) || self.is_behind(node, pass.tx) => {
+                self.wait(task, node, "", pass)
+            }
             Some(_) => Ok(false),
         }
+    }
+
+    /// A transaction sees the end of a task before its event arrives, which frees its ports and wakes the waiting tasks.
+    fn is_behind(&self, node: &str, view: &View) -> bool {
+        view.tasks_by_node(node)
+            .any(|it| it.has_stopped() && self.cluster.has_claim(&it.id))
     }
 
     fn require(

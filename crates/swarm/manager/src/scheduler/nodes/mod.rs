@@ -190,6 +190,11 @@ impl Cluster {
         );
     }
 
+    /// Whether the task still counts against the ports and resources of its node.
+    pub(crate) fn has_claim(&self, task: &str) -> bool {
+        self.claims.contains_key(task)
+    }
+
     /// Removes a task, and records what its node gains.
     pub fn release(&mut self, task: &str) {
         let Some(claim) = self.claims.remove(task) else {
