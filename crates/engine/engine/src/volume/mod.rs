@@ -226,6 +226,21 @@ impl Volumes {
         }
     }
 
+    /// Counts a container whose record is unreadable among the users of every local volume: it may mount any of them.
+    pub(crate) fn hold_all(&self, container: &str) {
+        let mut known = self.known();
+        for entry in known.values_mut().filter(|it| it.record.driver.is_empty()) {
+            entry.users.insert(container.to_owned());
+        }
+    }
+
+    /// Undoes [`Self::hold_all`].
+    pub(crate) fn release_all(&self, container: &str) {
+        for entry in self.known().values_mut() {
+            entry.users.remove(container);
+        }
+    }
+
     /// Removes a container from the users of a volume.
     pub(crate) fn release(&self, name: &str, container: &str) {
         if let Some(entry) = self.known().get_mut(name) {

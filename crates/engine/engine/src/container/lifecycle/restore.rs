@@ -85,6 +85,7 @@ impl Lifecycle {
         let bundle = bundles.join(&record.id);
         let mut state = RunState::load(dir, &bundle);
         if let Some(damage) = &record.damage {
+            self.mounts.volumes.hold_all(&record.id);
             (state.dead, state.error) = (!state.running, damage.clone());
         }
         let events = self.containers.events.clone();

@@ -202,6 +202,9 @@ impl Mounts {
 
     /// Releases the volumes of a container; anonymous ones are removed when asked to.
     pub(crate) fn release(&self, record: &Record, anonymous_too: bool) {
+        if record.damage.is_some() {
+            self.volumes.release_all(&record.id);
+        }
         for mount in record
             .mounts
             .iter()
