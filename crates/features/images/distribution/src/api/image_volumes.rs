@@ -6,7 +6,9 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use skep_api::Call;
+use skep_api::{ApiError, Call, Result};
+use skep_image::ImageError;
+use skep_objects::ErrorKind;
 use skep_objects::labels::STACK;
 use skep_objects::local_data::NEVER;
 use skep_objects::swarmkit::mount::{Type, VolumeOptions};
@@ -25,21 +27,23 @@ pub async fn add(
     call: &Call,
     spec: &mut ServiceSpec,
     current: Option<&ServiceSpec>,
-) -> Option<String> {
+) -> Result<Option<String>> {
     if !is_enabled(spec) {
-        return None;
+        return Ok(None);
     }
     let old = current
         .filter(|it| is_enabled(it))
         .and_then(ServiceSpec::container_spec);
-    let service = spec.annotations.as_mut()?;
-    let new = spec.task.as_mut()?.container_spec_mut()?;
+    let new = spec.task.as_mut().and_then(|it| it.container_spec_mut());
+    let (Some(service), Some(new)) = (spec.annotations.as_mut(), new) else {
+        return Ok(None);
+    };
     if let Some(old) = old {
         let known = old.mounts.iter().filter(|it| is_from_image(it));
         add_missing(&mut new.mounts, known.cloned());
         // A new mount would replace tasks that the update leaves running.
         if old.image == new.image && old.mounts == new.mounts {
-            return None;
+            return Ok(None);
         }
     }
     if new
@@ -47,19 +51,16 @@ pub async fn add(
         .as_ref()
         .is_some_and(|it| it.has_failed)
     {
-        return None;
+        return Ok(None);
     }
     let paths = match declared_paths(call, new).await {
         Ok(paths) => paths,
-        Err(why) => {
-            return Some(format!(
-                "the image of {} cannot be read, so a new VOLUME in it does not survive updates unless `volumes` lists it: {why}",
-                service.name
-            ));
-        }
+        Err(error) => return unreadable(&service.name, new, old, &error).map(Some),
     };
     set_mounts(&mut new.mounts, service, &paths);
-    let first = new.mounts.iter().find(|it| is_from_image(it))?;
+    let Some(first) = new.mounts.iter().find(|it| is_from_image(it)) else {
+        return Ok(None);
+    };
     // The default for local data in Compose files. With other volumes, the client has decided on it.
     let is_other_volume =
         |it: &Mount| matches!(it.r#type(), Type::Volume | Type::Cluster) && !is_from_image(it);
@@ -74,9 +75,30 @@ pub async fn add(
         .update
         .iter()
         .any(|it| it.order() == UpdateOrder::StartFirst);
-    (starts_first && old.is_none()).then(|| {
+    Ok((starts_first && old.is_none()).then(|| {
         format!("with start-first, two tasks of {} write to {} during an update. For a database, use stop-first", service.name, first.target)
-    })
+    }))
+}
+
+/// An image is read only once. So if its registry has just resolved it, and then fails, the deployment has to be repeated.
+/// Otherwise the nodes may have an image that no manager can ever read, and this returns a warning.
+fn unreadable(
+    service: &str,
+    new: &ContainerSpec,
+    old: Option<&ContainerSpec>,
+    error: &ImageError,
+) -> Result<String> {
+    let is_new = old.is_none_or(|it| it.image != new.image);
+    let is_temporary = matches!(error.kind(), ErrorKind::Internal | ErrorKind::Unavailable)
+        && !matches!(error, ImageError::Registry(_));
+    if is_new && is_temporary && new.resolved().is_some_and(|it| it.is_from_registry) {
+        return Err(ApiError::internal(format!(
+            "read the volumes that the image of {service} declares: {error}. Deploy it again when its registry answers"
+        )));
+    }
+    Ok(format!(
+        "the image of {service} cannot be read, so a new VOLUME in it does not survive updates unless `volumes` lists it: {error}"
+    ))
 }
 
 fn is_enabled(spec: &ServiceSpec) -> bool {
@@ -96,13 +118,12 @@ fn is_from_image(mount: &Mount) -> bool {
 async fn declared_paths(
     call: &Call,
     container: &ContainerSpec,
-) -> Result<BTreeSet<PathBuf>, String> {
+) -> Result<BTreeSet<PathBuf>, ImageError> {
     let (images, auth) = (call.api.images(), credentials(call, container));
     let lookup = images.service_config(&container.image, &auth);
     let image = tokio::time::timeout(LOOKUP_TIMEOUT, lookup)
         .await
-        .map_err(|_| format!("it takes more than {} s", LOOKUP_TIMEOUT.as_secs()))?
-        .map_err(|error| error.to_string())?;
+        .map_err(|_| ImageError::Unreachable("the registry did not answer in time".to_owned()))??;
     let config = image.config.unwrap_or_default();
     let volumes = config.get("Volumes").and_then(|it| it.as_object());
     let paths = volumes.into_iter().flat_map(|it| it.keys());
@@ -152,7 +173,28 @@ fn volume(service: &Annotations, target: &str) -> Mount {
 
 #[cfg(test)]
 mod tests {
+    use skep_objects::swarmkit::ImageResolution;
+
     use super::*;
+
+    #[test]
+    fn a_new_image_is_refused_if_its_registry_fails_after_resolving_it() {
+        let image = |is_from_registry| ContainerSpec {
+            image: format!("db:1@sha256:{}", "0".repeat(64)),
+            image_resolution: Some(ImageResolution {
+                name: "db:1".to_owned(),
+                is_from_registry,
+                ..ImageResolution::default()
+            }),
+            ..ContainerSpec::default()
+        };
+        let (resolved, down) = (image(true), ImageError::Unreachable(String::new()));
+        assert!(unreadable("db", &resolved, None, &down).is_err());
+        assert!(unreadable("db", &resolved, Some(&resolved), &down).is_ok());
+        assert!(unreadable("db", &image(false), None, &down).is_ok());
+        let denied = ImageError::LoginRefused(String::new());
+        assert!(unreadable("db", &resolved, None, &denied).is_ok());
+    }
 
     #[test]
     fn only_a_mount_at_the_same_path_replaces_a_volume_of_the_image() {

@@ -67,7 +67,7 @@ impl Feature for ImagesFeature {
                 if let Some(current) = current {
                     warnings.extend(unresolved::keep_current_image(call, spec, current).await);
                 }
-                warnings.extend(image_volumes::add(call, spec, current_spec).await);
+                warnings.extend(image_volumes::add(call, spec, current_spec).await?);
                 warnings.extend(digest_change(current_spec, Some(&*spec)));
                 change.warnings.splice(..0, warnings);
             }
