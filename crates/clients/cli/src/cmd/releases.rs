@@ -59,14 +59,14 @@ impl Releases<'_> {
                     "Release {} has failed, rolling back",
                     release.number
                 ));
-                match self
-                    .watch(number)
-                    .await
-                    .map_or_else(|it| it.message, |it| it.error)
-                    .as_str()
-                {
-                    "" => "It was rolled back.".to_owned(),
-                    error => format!("Its rollback has failed too: {error}"),
+                let waiting = Self {
+                    detaches: false,
+                    ..*self
+                };
+                match waiting.watch(number).await {
+                    Ok(it) if it.state == State::Succeeded => "It was rolled back.".to_owned(),
+                    Ok(it) => format!("Its rollback has failed too: {}", it.error),
+                    Err(error) => format!("The result of its rollback is unknown: {error}"),
                 }
             }
             None if release.changed.is_empty() => "It has changed no service.".to_owned(),
