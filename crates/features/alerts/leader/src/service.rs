@@ -118,7 +118,11 @@ impl Alerts {
                 backoff.reset();
             }
             let (problems, status) = match source {
-                Source::Leader(term, status) => (problems(term).await, Some(status)),
+                Source::Leader(term, status) => match problems(term).await {
+                    Ok(problems) => (problems, Some(status)),
+                    // Without the nodes, their problems would be sent as resolved.
+                    Err(_) => continue,
+                },
                 Source::Manager(manager) => (lost_quorum(manager, &mut leaderless), None),
             };
             let problems = reported.keep(problems, Instant::now());
@@ -152,18 +156,19 @@ impl Alerts {
     }
 }
 
-async fn problems(term: &Term) -> Vec<Problem> {
+async fn problems(term: &Term) -> Result<Vec<Problem>, tonic::Status> {
     let nodes = term
         .control
         .list_nodes(tonic::Request::new(ListNodesRequest::default()))
-        .await;
-    let nodes = nodes.map(|it| it.into_inner().nodes).unwrap_or_default();
+        .await?;
+    let nodes = nodes.into_inner().nodes;
     let view = term.store.view();
     let mut of_leader = term.services.leader_problems(&view, &term.engines);
     // A failed channel cannot report itself.
     of_leader.retain(|problem| problem.source != NAME);
-    term.services
-        .problems(&view, &nodes, &term.engines.loads(), of_leader)
+    Ok(term
+        .services
+        .problems(&view, &nodes, &term.engines.loads(), of_leader))
 }
 
 fn lost_quorum(manager: &LocalManager, leaderless: &mut Leaderless) -> Vec<Problem> {

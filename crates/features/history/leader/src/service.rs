@@ -36,7 +36,12 @@ impl LeaderService for History {
 
 impl WriteHooks for History {
     fn on_service_removal(&self, tx: &mut Tx, service: &Service) -> Result<(), TxError> {
-        Failures::remove_named(tx, &Failures::name(&service.id))
+        let name = Failures::name(&service.id);
+        match Failures::get(tx, &name) {
+            Ok(_) => Failures::remove_named(tx, &name),
+            // It stays for the doctor, and must not block the removal.
+            Err(_) => Ok(()),
+        }
     }
 }
 

@@ -4,11 +4,13 @@ use skep_async_trait::async_trait;
 use skep_manager::support::LeaderPart;
 use skep_manager::{Diagnostics, LeaderService, ReadHooks, Sessions, Term, WriteHooks};
 use skep_rpc::skep_v1::images_server::ImagesServer as ImagesGrpc;
-use skep_store::Store;
+use skep_store::records::{Record as _, UnreadableRecord};
+use skep_store::{Store, View};
 use skep_supervisor::{ServiceError, StatusHandle};
 use tonic::service::RoutesBuilder;
 
 use crate::server::ImagesServer;
+use crate::tags::Tag;
 use crate::{ImageParts, lost_tags};
 
 /// Knows which nodes have which layers.
@@ -58,4 +60,8 @@ impl WriteHooks for ImagesLeader {}
 
 impl ReadHooks for ImagesLeader {}
 
-impl Diagnostics for ImagesLeader {}
+impl Diagnostics for ImagesLeader {
+    fn unreadable_records(&self, view: &View) -> Vec<UnreadableRecord> {
+        Tag::unreadable(view)
+    }
+}
