@@ -8,6 +8,7 @@ use std::{
 };
 
 use futures::future::BoxFuture;
+use skep_backoff::Backoff;
 use skep_objects::swarmkit::*;
 use skep_rpc::{Leader, LeaderLink as _, swarmkit::control_server::Control};
 use skep_store::CommitError;
@@ -146,7 +147,7 @@ impl ForwardingControl {
     {
         Box::pin(async move {
             let _timer = Timer(&self.counters, Instant::now());
-            let (mut failed, mut pause) = (false, RETRY_PAUSE);
+            let (mut failed, mut backoff) = (false, Backoff::polling(RETRY_PAUSE, Duration::MAX));
             let mut may_be_applied = false;
             for tries_left in (0..MAX_TRIES).rev() {
                 let leader = match self.leader(method, failed).await {
@@ -172,8 +173,7 @@ impl ForwardingControl {
                 match answer {
                     Err(status) if tries_left > 0 && (is_unknown || was_not_taken(&status)) => {
                         failed = true;
-                        tokio::time::sleep(pause).await;
-                        pause *= 2;
+                        tokio::time::sleep(backoff.next_delay()).await;
                     }
                     Err(_) if may_be_applied => return Err(unanswered(method)),
                     Err(status) if was_not_taken(&status) => {
@@ -262,5 +262,16 @@ mod tests {
             "leadership is being transferred to another manager"
         ));
         assert!(!is_repeated("leadership was lost"));
+    }
+
+    #[test]
+    fn only_a_lost_leadership_or_a_stop_leaves_the_outcome_of_a_write_unknown() {
+        let is_unknown = |text: &str| is_outcome_unknown(&Status::unavailable(text));
+        for error in [CommitError::LeadershipLost, CommitError::Stopped] {
+            assert!(is_unknown(&error.to_string()), "{error}");
+        }
+        assert!(is_unknown("leadership was lost before the leader answered"));
+        assert!(!is_unknown(&CommitError::NotLeader.to_string()));
+        assert!(!is_unknown("name conflicts with an existing object"));
     }
 }

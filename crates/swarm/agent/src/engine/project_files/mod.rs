@@ -2,7 +2,9 @@
 
 mod copier;
 
+use std::io::ErrorKind;
 use std::path::Path;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use skep_objects::problems::list;
@@ -19,6 +21,8 @@ use crate::executor::TaskError;
 
 /// The mounts of different tasks may overlap.
 static COPYING: Mutex<()> = Mutex::new(());
+/// A path may be on a network file system that hangs.
+const COPY_TIMEOUT: Duration = Duration::from_secs(120);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Scope {
@@ -51,17 +55,19 @@ pub(super) async fn copy(
         let markers = host.engine.config().data_root.join("project-files");
         let (source, is_writable) = (mount.source.clone(), !mount.readonly);
         let copying = tokio::task::spawn_blocking(move || {
-            let _turn = COPYING.lock();
+            let _turn = COPYING
+                .try_lock_for(COPY_TIMEOUT)
+                .ok_or(ErrorKind::TimedOut)?;
             let path = Path::new(&source);
             if scope == Scope::Missing && path.exists() {
                 return Ok(Vec::new());
             }
             Copier::run(&markers, path, &Entry::unpack(&secret.data)?, is_writable)
         });
-        let kept = copying
-            .await
-            .map_err(std::io::Error::other)
-            .and_then(|it| it);
+        let kept = match tokio::time::timeout(COPY_TIMEOUT, copying).await {
+            Ok(joined) => joined.map_err(std::io::Error::other).and_then(|it| it),
+            Err(elapsed) => Err(elapsed.into()),
+        };
         let failed = |error: std::io::Error| {
             TaskError::Fatal(format!("copy project files to {}: {error}", mount.source))
         };
