@@ -1,6 +1,8 @@
 //! `swarm upgrade`, on nodes without a service manager.
 
-use skep_testkit::{Cluster, Host};
+use std::net::SocketAddr;
+
+use skep_testkit::{Cluster, Host, Load, eventually, ssh};
 
 use super::{PROGRAM, assert_has, await_text, import, sh};
 
@@ -103,6 +105,62 @@ fn nodes_are_upgraded_in_order_and_a_broken_program_is_rolled_back() {
         .iter_mut()
         .for_each(|it| it.adopt_upgraded_daemon().unwrap());
     a_restarting_node_is_down_only_when_its_host_is(&mut cluster);
+}
+
+#[test]
+fn managers_with_autolock_are_unlocked_and_no_request_fails() {
+    let (mut cluster, before) = cluster_with_tasks();
+    let (host, (client, _)) = (&cluster.hosts[0], cluster.make_client().unwrap());
+    let site = "skep $create -q --name site -p 8080:80 --mode global box:1 httpd -f -h /out";
+    sh(
+        host,
+        &format!("echo >index.html; {site}; skep swarm update --autolock"),
+    )
+    .ok();
+    for manager in &cluster.hosts[..3] {
+        let key = manager
+            .data_root()
+            .join("swarm/certificates/swarm-node.key");
+        await_text(host, &format!("cat {}", key.display()), "ENCRYPTED");
+    }
+    let addresses = Vec::from_iter(
+        cluster
+            .hosts
+            .iter()
+            .map(|it| SocketAddr::from((it.address, 8080))),
+    );
+    for address in &addresses {
+        eventually("the site answers", || {
+            skep_testkit::get_in(&client, *address, "/").map_err(|it| it.to_string())
+        });
+    }
+    let path = ssh::install(cluster.dir(), PROGRAM.as_ref()).unwrap();
+    let upgrade = format!("{path}; skep swarm upgrade --monitor 0s --ssh host2=ssh://host2");
+    sh(host, &format!("strip -o next {PROGRAM}")).ok();
+    let refusal = sh(host, &format!("{upgrade} --ssh host3=ssh://host2 next")).refused();
+    assert_has(&refusal, "it is not the node host3");
+
+    let mut load = Load::new();
+    load.add(&client, &addresses);
+    let line = format!("({upgrade} --ssh host3=ssh://host3 next || true) >upgrade.log 2>&1 &");
+    sh(host, &line).ok();
+    for line in [
+        "node 2 of 4",
+        "node 3 of 4",
+        "node 4 of 4",
+        "Nodes upgraded: 4",
+    ] {
+        await_text(host, "cat upgrade.log", line);
+    }
+    load.stop();
+    let failures = load.failures();
+    assert!(failures.is_empty(), "{failures:#?}");
+    assert_eq!(sh(host, TASKS).ok(), before);
+    for host in &mut cluster.hosts {
+        host.adopt_upgraded_daemon().unwrap();
+        let state = host.docker(&["info", "-f", "{{.Swarm.LocalNodeState}}"]);
+        assert_eq!(state.ok(), "active");
+    }
 }
 
 fn failures_stay_in_the_doctor_and_the_audit_log(host: &Host) {

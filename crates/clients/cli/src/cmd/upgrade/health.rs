@@ -73,6 +73,13 @@ pub(super) async fn restart(
             reported = Instant::now();
             report(&format!("{}: waiting: {complaint}", node.name));
         }
+        // Before the status, which would wait for the node's session.
+        if let Some(unlocker) = &node.unlocker
+            && let Err(error) = unlocker.unlock_if_locked().await
+        {
+            complaint = format!("it cannot be unlocked: {}", error.reason());
+            continue;
+        }
         let Ok(status) = node.status_of_any_release().await else {
             if healthy_since.take().is_some() {
                 NOT_CONNECTED.clone_into(&mut complaint);

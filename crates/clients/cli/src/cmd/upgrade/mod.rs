@@ -1,6 +1,7 @@
 //! `swarm upgrade`: has every node check the new program, and then restarts them with it one at a time.
 
 mod audit;
+mod autolock;
 mod health;
 mod lock;
 mod node;

@@ -11,6 +11,7 @@ use skep_upgrade_protocol::{DIRECTORY, Outcome, Phase, SCRIPT, Status, digest_of
 use tokio::sync::OnceCell;
 use tokio_util::io::ReaderStream;
 
+use super::autolock::Unlocker;
 use super::requests::{eventually, timed, within};
 use crate::cmd::servers::Server;
 use crate::cmd::typed::{decode, get};
@@ -38,6 +39,8 @@ pub(super) struct Node {
     pub engine: Client,
     pub before: Status,
     pub ssh: Option<OverSsh>,
+    /// For a manager of a swarm with autolock.
+    pub unlocker: Option<Unlocker>,
 }
 
 pub(super) struct OverSsh {

@@ -1,9 +1,11 @@
 //! Finds out how each node can be upgraded, before anything is changed.
 
-use skep_objects::api::{node::Node as ApiNode, swarm::Swarm, system::Info};
+use skep_client::{Client, Endpoint};
+use skep_objects::api::{node::Node as ApiNode, swarm::Swarm, swarm::UnlockKey, system::Info};
 use skep_objects::capabilities::Capability;
 use skep_upgrade_protocol::{Phase, Status};
 
+use super::autolock::Unlocker;
 use super::health::leader_of_all_managers;
 use super::node::{File, Node, OverSsh};
 use crate::cmd::servers::Server;
@@ -11,6 +13,7 @@ use crate::cmd::typed::get;
 use crate::context::Context;
 use crate::error::CliError;
 use crate::grammar::Matches;
+use crate::stored_context::StoredContext;
 
 pub(super) struct Plan {
     pub files: Vec<File>,
@@ -36,11 +39,10 @@ impl Plan {
 /// The nodes to upgrade, and those that are skipped. `ssh` has the values of that flag.
 async fn nodes(context: &Context, ssh: &[String]) -> Result<(Vec<Node>, Vec<Node>), CliError> {
     let swarm: Swarm = get(&context.client, "/swarm").await?;
-    if swarm.spec.encryption_config.auto_lock_managers {
-        return Err(CliError::new(
-            "managers would be locked after their restart: run `skep swarm update --autolock=false` first",
-        ));
-    }
+    let unlock_key = match swarm.spec.encryption_config.auto_lock_managers {
+        true => Some(get::<UnlockKey>(&context.client, "/swarm/unlockkey").await?),
+        false => None,
+    };
     leader_of_all_managers(context).await?;
     let mut all: Vec<ApiNode> = get(&context.client, "/nodes").await?;
     all.sort_by(|a, b| crate::output::natural_cmp(name_of(a), name_of(b)));
@@ -60,6 +62,7 @@ async fn nodes(context: &Context, ssh: &[String]) -> Result<(Vec<Node>, Vec<Node
             engine: context.client.of_node(id),
             before: Status::default(),
             ssh: None,
+            unlocker: None,
         };
         match node.status().await {
             _ if object.is_down() => node.before.refusal = "it is down".to_owned(),
@@ -71,7 +74,7 @@ async fn nodes(context: &Context, ssh: &[String]) -> Result<(Vec<Node>, Vec<Node
             }
             Ok(status) => node.before = status,
             Err(error) if object.lacks(Capability::Upgrade) && error.is_not_found() => {
-                node.ssh = Some(over_ssh(object, ssh).await?)
+                node.ssh = Some(over_ssh(context, object, ssh).await?)
             }
             Err(error) => {
                 node.before.refusal =
@@ -79,6 +82,12 @@ async fn nodes(context: &Context, ssh: &[String]) -> Result<(Vec<Node>, Vec<Node
             }
         }
         if node.before.refusal.is_empty() {
+            if let Some(key) = unlock_key.as_ref().filter(|_| node.is_manager) {
+                node.unlocker = Some(Unlocker {
+                    daemon: direct_client(context, object, ssh).await?,
+                    key: key.unlock_key.clone(),
+                });
+            }
             nodes.push(node);
         } else {
             println!("{}: skipped", node.name);
@@ -93,29 +102,8 @@ fn name_of(node: &ApiNode) -> &str {
 }
 
 /// For a release without the routes of upgrades.
-async fn over_ssh(node: &ApiNode, ssh: &[String]) -> Result<OverSsh, CliError> {
-    let name = name_of(node);
-    let named = ssh
-        .iter()
-        .filter_map(|it| it.split_once('='))
-        .find(|(it, _)| *it == name || node.id == *it);
-    let user = ssh
-        .iter()
-        .find(|it| !it.contains('='))
-        .map_or("root", String::as_str);
-    let server = Server::new(&match (named, node.status.addr.as_str()) {
-        (Some((_, url)), _) => url.to_owned(),
-        (None, address) if address.contains(':') => format!("ssh://{user}@[{address}]"),
-        (None, address) => format!("ssh://{user}@{address}"),
-    })?;
-    println!("{name}: its release is upgraded over {}", server.url);
-    let advice = format!("Say how to reach {name}: --ssh USER, or --ssh {name}=ssh://USER@HOST");
-    let info: Info = get(&server.client(), "/info")
-        .await
-        .map_err(|error| CliError::new(format!("{error}\n{advice}")))?;
-    if info.swarm.node_id != node.id {
-        return Err(server.error(&format!("it is not the node {name}.\n{advice}")));
-    }
+async fn over_ssh(context: &Context, node: &ApiNode, ssh: &[String]) -> Result<OverSsh, CliError> {
+    let (server, info) = log_in(context, node, ssh, "its release is upgraded").await?;
     if !info.live_restore_enabled {
         return Err(server.error("its containers stop with its daemon (live-restore is false): drain it, and upgrade it by hand"));
     }
@@ -123,4 +111,56 @@ async fn over_ssh(node: &ApiNode, ssh: &[String]) -> Result<OverSsh, CliError> {
         server,
         data_root: info.docker_root_dir,
     })
+}
+
+/// A client that reaches the manager also while it is locked.
+async fn direct_client(
+    context: &Context,
+    node: &ApiNode,
+    ssh: &[String],
+) -> Result<Client, CliError> {
+    let own = &context.client;
+    if let Endpoint::Unix(socket) = own.endpoint()?
+        && get::<Info>(own, "/info").await?.swarm.node_id == node.id
+    {
+        let endpoint = Endpoint::Unix(socket.clone());
+        return Ok(Client::new(Ok(endpoint), None, Vec::new()));
+    }
+    let (server, _) = log_in(context, node, ssh, "it is unlocked after its restart").await?;
+    Ok(server.client())
+}
+
+/// Finds the node's server, by `--ssh`, the context or its address, and checks that it is this node.
+async fn log_in(
+    context: &Context,
+    node: &ApiNode,
+    ssh: &[String],
+    purpose: &str,
+) -> Result<(Server, Info), CliError> {
+    let name = name_of(node);
+    let named = ssh
+        .iter()
+        .filter_map(|it| it.split_once('='))
+        .find(|(it, _)| *it == name || node.id == *it);
+    let user = ssh.iter().find(|it| !it.contains('='));
+    let known = StoredContext::find(context, &context.name)?.servers();
+    let known = known
+        .into_iter()
+        .find(|it| it.node == node.id && user.is_none());
+    let user = user.map_or("root", String::as_str);
+    let server = Server::new(&match (named, known, node.status.addr.as_str()) {
+        (Some((_, url)), ..) => url.to_owned(),
+        (_, Some(known), _) => known.url,
+        (.., address) if address.contains(':') => format!("ssh://{user}@[{address}]"),
+        (.., address) => format!("ssh://{user}@{address}"),
+    })?;
+    println!("{name}: {purpose} over {}", server.url);
+    let advice = format!("Say how to reach {name}: --ssh USER, or --ssh {name}=ssh://USER@HOST");
+    let info: Info = get(&server.client(), "/info")
+        .await
+        .map_err(|error| CliError::new(format!("{error}\n{advice}")))?;
+    if info.swarm.node_id != node.id {
+        return Err(server.error(&format!("it is not the node {name}.\n{advice}")));
+    }
+    Ok((server, info))
 }
