@@ -23,6 +23,7 @@ use std::time::{Instant, SystemTime};
 
 use schedule::{Action, Fault, Step};
 use site::Site;
+pub use site::program;
 
 /// The schedule of CI. It has a failover, a restart of the daemon under Traefik, a killed proxy, a drain and a job.
 const SEED: u64 = 40_410;

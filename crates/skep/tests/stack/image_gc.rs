@@ -1,4 +1,5 @@
-//! Disk use levels off under deployments with builds. `SKEP_DEPLOYMENTS` raises their number.
+//! Disk use levels off under deployments with builds. `SKEP_DEPLOYMENTS` raises their number, and adds a scheduled job
+//! for each 50 of them. `SKEP_PROGRAM` names an optimised program.
 
 use std::fs;
 use std::process::Command;
@@ -65,9 +66,11 @@ fn print_usage(host: &Host, deployments: u32) {
     let objects: usize = kinds
         .map(|it| first_number(it.split_once(' ').unwrap().1))
         .sum();
+    let starts = metrics.split_once(r#"container_actions_seconds_count{action="start"}"#);
     println!(
-        "{deployments} deployments, {}: disk {} KiB (images and cache {}), memory {} KiB, {} descriptors, {objects} objects",
+        "{deployments} deployments, {}: {} containers started, disk {} KiB (images and cache {}), memory {} KiB, {} descriptors, {objects} objects",
         host.name,
+        first_number(starts.unwrap().1),
         disk_kib(host, "."),
         images_and_cache_kib(host),
         first_number(status.split_once("RssAnon:").unwrap().1),
@@ -80,7 +83,7 @@ fn disk_use_levels_off_under_deployments_with_builds() {
     let count: u32 = std::env::var("SKEP_DEPLOYMENTS").map_or(0, |it| it.parse().unwrap());
     let count = count.max(MIN_DEPLOYMENTS);
     let builder = Cluster::standard().daemon_flag("--metrics-addr=127.0.0.1:9323");
-    let cluster = builder.start(env!("CARGO_BIN_EXE_skep")).unwrap();
+    let cluster = builder.start(crate::soak::program()).unwrap();
     let (host, project) = (&cluster.hosts[0], cluster.dir().join("project"));
     let dir = project.display();
     let skep = |line: &str| run(Host::skep, host, line);
@@ -97,7 +100,9 @@ fn disk_use_levels_off_under_deployments_with_builds() {
     build(host, "base", 0);
     write("stack.yml", STACK);
     write("schedule.yml", SCHEDULE);
-    skep(&format!("stack deploy -c {dir}/schedule.yml cron"));
+    for job in 0..count.div_ceil(50) {
+        skep(&format!("stack deploy -c {dir}/schedule.yml cron{job}"));
+    }
     edit(0);
     skep(&format!("build -q -t s-app {dir}"));
     let unsubmitted = host.skep(&["images", "-q", "--no-trunc", "s-app"]).ok();
