@@ -4,6 +4,7 @@
 //! - [`content`]: which files lie where, the same for all kinds of packages.
 //! - [`about`]: names, versions, and what each package stands in for.
 //! - [`debian`], [`redhat`], [`archive`]: one kind of package each.
+//! - [`release`]: the install script, the licences and the signature of a release.
 //!
 //! `files/` has what is packed as it is, and the scripts that run on the server.
 
@@ -15,6 +16,7 @@ mod manual;
 mod notices;
 pub mod program;
 pub mod redhat;
+pub mod release;
 mod scripts;
 
 use std::path::{Path, PathBuf};
@@ -42,7 +44,8 @@ pub fn write(order: &Order) -> Result<Vec<PathBuf>> {
     let [skep, docker] = [About::skep(version), About::docker(version)];
     let folder = &order.folder;
     std::fs::create_dir_all(folder).with_context(|| folder.display().to_string())?;
-    let notices = gzip(notices::collect(program.machine)?.as_bytes(), 9)?;
+    let target = format!("{}-unknown-linux-gnu", program.machine.name());
+    let notices = gzip(notices::collect(&[&target])?.as_bytes(), 9)?;
     let items = |family| content::skep(&program, &notices, family);
     let names = |family| content::docker(&program, family);
     let (machine, level) = (program.machine, order.level);

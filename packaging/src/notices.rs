@@ -7,14 +7,12 @@ use std::process::Command;
 use anyhow::{Context, Result, bail};
 use serde_json::Value;
 
-use crate::program::Machine;
-
 /// The beginnings of the names of licence files.
 const FILES: [&str; 5] = ["license", "licence", "copying", "copyright", "notice"];
 
-/// Returns each licence text once, under the names of the crates that have it.
-pub fn collect(machine: Machine) -> Result<String> {
-    let metadata = metadata(machine)?;
+/// Returns each licence text once, under the names of the crates that have it on any of these targets.
+pub fn collect(targets: &[&str]) -> Result<String> {
+    let metadata = metadata(targets)?;
     let mut texts: BTreeMap<String, Vec<String>> = BTreeMap::new();
     // The dashboard bundles it. Its licence is the file's first comment.
     let lexer = std::fs::read_to_string(
@@ -49,13 +47,12 @@ pub fn collect(machine: Machine) -> Result<String> {
 }
 
 /// Describes the whole workspace, so Cargo may fetch crates that the program does not need.
-fn metadata(machine: Machine) -> Result<Value> {
+fn metadata(targets: &[&str]) -> Result<Value> {
     let cargo = std::env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned());
     let output = Command::new(cargo)
         .current_dir(crate::source())
         .args(["metadata", "--format-version", "1", "--locked"])
-        .arg("--filter-platform")
-        .arg(format!("{}-unknown-linux-gnu", machine.name()))
+        .args(targets.iter().flat_map(|it| ["--filter-platform", it]))
         .output()
         .context("start cargo")?;
     if !output.status.success() {

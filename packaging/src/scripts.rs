@@ -4,14 +4,17 @@ use anyhow::Result;
 
 use crate::{file, files};
 
-/// The line that is replaced by the content of `service.sh`.
-const SHARED: &str = ". ./service.sh\n";
+/// The files of shared functions. Each replaces the line that sources it.
+const SHARED: [&str; 2] = ["service.sh", "download.sh"];
 
 /// Reads a script of `files/`, and inserts the shared functions.
 pub fn script(name: &str) -> Result<String> {
-    let shared = String::from_utf8(file("service.sh")?)?;
-    let script = String::from_utf8(file(name)?)?;
-    Ok(script.replace(SHARED, &shared))
+    let mut script = String::from_utf8(file(name)?)?;
+    for shared in SHARED {
+        let functions = String::from_utf8(file(shared)?)?;
+        script = script.replace(&format!(". ./{shared}\n"), &functions);
+    }
+    Ok(script)
 }
 
 /// The script of a package for an event, such as `postinst`, if there is one.

@@ -45,10 +45,22 @@ pub fn test_if_installed() -> Result<()> {
     Ok(())
 }
 
-/// Configures cargo to cross-compile for ARM64. If the target is not installed (`rustup target add`), downloads
-/// Debian's compiler and standard library.
+/// Configures cargo to cross-compile for ARM64, unless this machine is one. If the target is not installed
+/// (`rustup target add`), downloads Debian's compiler and standard library.
 pub fn prepare(cargo: &mut Command) -> Result<()> {
+    if cfg!(target_arch = "aarch64") {
+        return Ok(());
+    }
     packages::install_for_arm()?;
+    for (setting, program) in [
+        ("LINKER", "aarch64-linux-gnu-gcc"),
+        ("RUNNER", "qemu-aarch64"),
+    ] {
+        cargo.env(
+            format!("CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_{setting}"),
+            program,
+        );
+    }
     if !has_library()? {
         cargo.env("RUSTC", debian_compiler()?);
     }

@@ -9,6 +9,7 @@ mod debian;
 mod fuzz;
 mod package;
 mod packages;
+mod release;
 mod sim;
 mod soak;
 mod suite;
@@ -35,6 +36,8 @@ usage: cargo xtask COMMAND
   fuzz [NAME] [SECONDS]   coverage-guided fuzzing of the parsers in tests/skep-fuzz, 60 seconds each;
                           --keep adds new inputs to the corpus
   package                 a .deb, an .rpm and a .tar.gz in target/package; --profile P (dist), --target T
+  release                 signed packages, programs and an install script in target/release-files;
+                          --url ADDRESS, --key SSH_KEY, and optionally --profile P and each --target T
   vm COMMAND              tests the packages on servers in QEMU; without COMMAND, lists its commands
   advisories              checks the dependencies against the security advisories, which it fetches from GitHub
   proto                   regenerates the Rust code of the .proto files
@@ -64,6 +67,7 @@ fn main() -> ExitCode {
         "soak" => soak::run(args),
         "arm" => arm::test(),
         "package" => package::package(args),
+        "release" => release::run(args),
         "vm" => package::vm(args),
         "proto" => run(&mut cargo(&["run", "--quiet", "--package", "skep-codegen"])),
         "advisories" => checks::advisories(),

@@ -1,7 +1,7 @@
 //! `cargo xtask package` and `cargo xtask vm`: builds the packages, and tests them in virtual machines. Each has its
 //! own crate, which is built on demand.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result, bail};
@@ -9,12 +9,9 @@ use anyhow::{Context, Result, bail};
 use crate::arm;
 use crate::command::run;
 
-/// The default target, as in `.cargo/config.toml`.
-const TARGET: &str = "x86_64-unknown-linux-gnu";
-
-struct Build {
-    profile: String,
-    target: String,
+pub struct Build {
+    pub profile: String,
+    pub target: String,
 }
 
 impl Build {
@@ -24,7 +21,7 @@ impl Build {
             profile: "dist".to_owned(),
             target: match std::env::var("VM_ARCH").as_deref() {
                 Ok("arm64") => arm::TARGET.to_owned(),
-                _ => TARGET.to_owned(),
+                _ => format!("{}-unknown-linux-gnu", std::env::consts::ARCH),
             },
         };
         let mut rest = Vec::new();
@@ -46,38 +43,53 @@ impl Build {
         Ok((build, rest))
     }
 
-    /// Builds and packages the program.
-    fn run(&self) -> Result<()> {
+    /// Builds the program of a package with `cargo VERB` and these variables. Returns its path.
+    pub fn compile(&self, verb: &str, package: &str, env: &[(&str, &str)]) -> Result<PathBuf> {
         let Self { profile, target } = self;
         let mut cargo = Command::new("cargo");
-        cargo.args(["build", "--package", "skep"]);
+        cargo.args([verb, "--locked", "--package", package]);
         cargo.args(["--profile", profile, "--target", target]);
-        if target.starts_with("aarch64") {
+        if target == arm::TARGET {
             arm::prepare(&mut cargo)?;
         }
-        run(&mut cargo)?;
-        let folder = std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into());
-        let folder = PathBuf::from(folder);
+        run(cargo.envs(env.iter().copied()))?;
         let name = if profile == "dev" { "debug" } else { profile };
-        let program = folder.join(target).join(name).join("skep");
-        let mut command = Command::new("cargo");
-        command
-            .args([
-                "run",
-                "--quiet",
-                "--package",
-                "skep-packaging",
-                "--",
-                "--program",
-            ])
-            .arg(program)
-            .arg("--out")
-            .arg(folder.join("package"));
-        if profile == "dev" {
+        Ok(target_folder().join(target).join(name).join(package))
+    }
+
+    /// Writes the packages of a program into a folder.
+    pub fn pack(&self, program: &Path, folder: &Path) -> Result<()> {
+        let mut command = packaging(folder);
+        command.arg("--program").arg(program);
+        if self.profile == "dev" {
             command.arg("--quick");
         }
         run(&mut command)
     }
+
+    fn run(&self) -> Result<()> {
+        let program = self.compile("build", "skep", &[])?;
+        self.pack(&program, &target_folder().join("package"))
+    }
+}
+
+pub fn target_folder() -> PathBuf {
+    std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| "target".into(), PathBuf::from)
+}
+
+/// The program that writes packages into `folder`.
+pub fn packaging(folder: &Path) -> Command {
+    let mut command = Command::new("cargo");
+    command.args([
+        "run",
+        "--quiet",
+        "--package",
+        "skep-packaging",
+        "--",
+        "--out",
+    ]);
+    command.arg(folder);
+    command
 }
 
 /// `cargo xtask package [--profile P] [--target T]`.
