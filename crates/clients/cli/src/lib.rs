@@ -67,6 +67,12 @@ pub fn main(args: &[String]) -> ExitCode {
     main_with(args, &[])
 }
 
+/// The same in a program that has no daemon, and so cannot be installed on servers.
+pub fn main_without_daemon(args: &[String]) -> ExitCode {
+    program::set_without_daemon();
+    main(args)
+}
+
 /// The same with commands of other crates, unless the program is called as `docker`.
 pub fn main_with(args: &[String], more: &'static [&'static [Command]]) -> ExitCode {
     end_on_broken_pipe();

@@ -4,14 +4,18 @@
 
 use std::path::Path;
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 const DOCKER: &str = "docker";
 const SKEP: &str = "skep";
 
 /// Added to the error if no daemon listens on this host.
 const START_HINT: &str = "\nStart it as root with 'skep daemon', or try 'skep playground' first.";
+const SERVER_HINT: &str =
+    "\nThis program has no daemon. Set a server up with 'skep swarm init ssh://USER@HOST'.";
 
 static NAME: OnceLock<&str> = OnceLock::new();
+static HAS_DAEMON: AtomicBool = AtomicBool::new(true);
 
 /// The first commands of a newcomer. `playground` and `daemon` are roles of the program `skep`, and not in
 /// the grammar.
@@ -41,8 +45,22 @@ pub(crate) fn set_name(program: &str) {
     if !is_docker {
         skep_client::prefer_skep_over_ssh();
         // Docker's command line gives no such hint.
-        skep_client::set_start_hint(START_HINT);
+        skep_client::set_start_hint(if has_daemon() {
+            START_HINT
+        } else {
+            SERVER_HINT
+        });
     }
+}
+
+/// Call it before [`set_name`].
+pub(crate) fn set_without_daemon() {
+    HAS_DAEMON.store(false, Ordering::Relaxed);
+}
+
+/// Whether the program has the roles of [`FIRST_STEPS`] and [`OCI_COMMAND`].
+pub(crate) fn has_daemon() -> bool {
+    HAS_DAEMON.load(Ordering::Relaxed)
 }
 
 /// `docker` or `skep`.

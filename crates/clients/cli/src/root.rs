@@ -200,7 +200,8 @@ async fn overview(root: &Matches, all: &[Command], flags: &[Flag]) -> String {
         };
         list.push((name, command.about));
     }
-    if program::is_skep() {
+    let has_roles = program::is_skep() && program::has_daemon();
+    if has_roles {
         other.push(OCI_COMMAND);
     }
     common.sort_by_key(|(name, _)| COMMON.iter().position(|common| common == name));
@@ -222,7 +223,7 @@ async fn overview(root: &Matches, all: &[Command], flags: &[Flag]) -> String {
         ("Swarm Commands", groups(true)),
         ("Commands", other),
     ];
-    if program::is_skep() {
+    if has_roles {
         sections.insert(0, ("Getting Started (as root)", FIRST_STEPS.to_vec()));
     }
     root_help(&sections, flags)

@@ -74,7 +74,7 @@ fn names(all: &[Command], words: &[String]) -> Vec<(String, String)> {
     let shown = all.iter().filter(|command| !hidden(command.path));
     match words {
         [] => {
-            if program::is_skep() {
+            if program::is_skep() && program::has_daemon() {
                 let roles = [FIRST_STEPS[0], FIRST_STEPS[1], OCI_COMMAND];
                 found.extend(roles.map(|(name, about)| (name.to_owned(), about.to_owned())));
             }

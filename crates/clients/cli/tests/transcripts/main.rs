@@ -18,6 +18,7 @@
 mod answers;
 mod body;
 mod canned;
+mod client_only;
 mod outline;
 mod play;
 

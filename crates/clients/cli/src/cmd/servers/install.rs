@@ -1,11 +1,11 @@
 //! Checks a server, installs skep on it, and opens its firewall.
 
-use std::io::Read as _;
 use std::net::IpAddr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use super::server::Server;
-use crate::error::{CliError, io_text};
+use super::server_program::ServerProgram;
+use crate::error::CliError;
 use crate::grammar::Matches;
 use crate::output::bytes_decimal;
 
@@ -42,14 +42,14 @@ impl Facts {
 
 /// Returns when the server's daemon runs. An installed skep is kept.
 pub(super) async fn ensure_daemon(server: &Server, matches: &Matches) -> Result<Facts, CliError> {
-    let program = matches
-        .given_text("program")
-        .map_or_else(std::env::current_exe, |it| Ok(PathBuf::from(it)))?;
-    let machine = machine_of(&program)?;
+    let named = matches.given_text("program").map(Path::new);
+    let named = named.map(ServerProgram::open).transpose()?;
     server.report("checking the server");
     let facts = Facts::of(server).await?;
-    check(&facts, machine, matches.flag("beside-docker")).map_err(|why| server.error(&why))?;
+    check(&facts, matches.flag("beside-docker")).map_err(|why| server.error(&why))?;
     if facts.get("skep").is_empty() {
+        let found = ServerProgram::for_server(server, facts.get("machine"), named).await?;
+        let program = &found.path;
         if !facts.get("docker").is_empty() {
             server.report("Docker is installed, and is left as it is");
         }
@@ -57,12 +57,12 @@ pub(super) async fn ensure_daemon(server: &Server, matches: &Matches) -> Result<
             "installing skep ({})",
             bytes_decimal(program.metadata()?.len() as f64)
         ));
-        let digest = skep_upgrade_protocol::digest_of(&program).await?;
+        let digest = skep_upgrade_protocol::digest_of(program).await?;
         server
             .run(
                 SCRIPT,
                 &["install", &digest, SYSCTL, SOCKET, SERVICE],
-                Some(&program),
+                Some(program),
             )
             .await?;
     } else {
@@ -72,8 +72,7 @@ pub(super) async fn ensure_daemon(server: &Server, matches: &Matches) -> Result<
     Ok(facts)
 }
 
-fn check(facts: &Facts, machine: &str, allows_docker: bool) -> Result<(), String> {
-    let theirs = facts.get("machine");
+fn check(facts: &Facts, allows_docker: bool) -> Result<(), String> {
     if facts.get("system") != "Linux" || facts.get("systemd").is_empty() {
         return Err(
             "it is not Linux with systemd: start `skep daemon` there, and use `skep swarm join`"
@@ -83,34 +82,12 @@ fn check(facts: &Facts, machine: &str, allows_docker: bool) -> Result<(), String
     if !facts.get("unmanaged").is_empty() {
         return Err("a skep daemon that was not started by systemd runs there: stop it, and repeat this command".to_owned());
     }
-    if facts.get("skep").is_empty() && theirs != machine {
-        return Err(format!(
-            "it is {theirs}, and this program is for {machine}. Name a skep for {theirs} with --program, or install its package there first"
-        ));
-    }
     if facts.get("skep").is_empty() && facts.get("docker") == "running" && !allows_docker {
         return Err("Docker runs there. To migrate its containers, install skep's package there and run `skep adopt`. \
                     To keep both, add --beside-docker; they cannot use the same ports, nor both be in a swarm"
             .to_owned());
     }
     Ok(())
-}
-
-/// The architecture of an ELF file, as `uname -m` prints it.
-fn machine_of(program: &Path) -> Result<&'static str, CliError> {
-    let mut header = Vec::new();
-    let read = std::fs::File::open(program).and_then(|it| it.take(20).read_to_end(&mut header));
-    read.map_err(|error| {
-        CliError::new(format!("open {}: {}", program.display(), io_text(&error)))
-    })?;
-    match header[..] {
-        [0x7f, b'E', b'L', b'F', .., 62, 0] => Ok("x86_64"),
-        [0x7f, b'E', b'L', b'F', .., 183, 0] => Ok("aarch64"),
-        _ => Err(CliError::new(format!(
-            "{} is not a program for x86_64 or aarch64",
-            program.display()
-        ))),
-    }
 }
 
 /// A rule is `PORT/PROTOCOL`, or `PORT@ADDRESS` for UDP from one address. `own` selects firewalld's zone.
@@ -142,17 +119,10 @@ mod tests {
     #[test]
     fn a_server_that_cannot_be_set_up_gets_advice() {
         let with = |more: &str| Facts(format!("system=Linux\nmachine=aarch64\n{more}"));
-        let refusal = |more, machine| check(&with(more), machine, false).unwrap_err();
-        assert!(refusal("", "aarch64").contains("systemd"));
-        assert!(refusal("systemd=yes", "x86_64").contains("a skep for aarch64 with --program"));
-        assert!(refusal("systemd=yes\ndocker=running", "aarch64").contains("skep adopt"));
-        assert_eq!(
-            check(&with("systemd=yes\ndocker=running"), "aarch64", true),
-            Ok(())
-        );
-        assert_eq!(
-            check(&with("systemd=yes\nskep=yes"), "x86_64", false),
-            Ok(())
-        );
+        let refusal = |more| check(&with(more), false).unwrap_err();
+        assert!(refusal("").contains("systemd"));
+        assert!(refusal("systemd=yes\ndocker=running").contains("skep adopt"));
+        assert_eq!(check(&with("systemd=yes\ndocker=running"), true), Ok(()));
+        assert_eq!(check(&with("systemd=yes\nskep=yes"), false), Ok(()));
     }
 }

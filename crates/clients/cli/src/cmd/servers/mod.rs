@@ -3,6 +3,7 @@
 mod add;
 mod install;
 mod server;
+mod server_program;
 mod swarm_context;
 
 use std::time::{Duration, Instant};
