@@ -9,8 +9,10 @@ use crate::compiler::{self, Purpose};
 use crate::tools;
 
 const DASHBOARD: &str = "crates/clients/dashboard/assets";
-/// The shell scripts that the program runs on servers.
-const SCRIPTS: [&str; 2] = [
+/// The shell scripts that set servers up, and upgrade them.
+const SCRIPTS: [&str; 4] = [
+    "packaging/files/download.sh",
+    "packaging/files/get.sh",
     "crates/clients/cli/src/cmd/servers/setup.sh",
     "crates/base/upgrade-protocol/src/upgrade.sh",
 ];
@@ -43,6 +45,7 @@ pub fn sources() -> Result<()> {
         .current_dir(repository())
         .arg("--shell=sh")
         .args(SCRIPTS))?;
+    run(tools::command(tools::path("conda/bin/actionlint"))?.current_dir(repository()))?;
     // Some crates name their licence only in a file.
     run(cargo_deny().args(["--allow", "no-license-field", "bans", "licenses", "sources"]))
 }

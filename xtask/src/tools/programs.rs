@@ -34,7 +34,8 @@ const PYPI: [&str; 12] = [
 const AXE: &str = "axe-playwright-python==0.1.8";
 /// The Ansible collections that match `ansible-core`. Only Docker's are unpacked.
 const COLLECTIONS: &str = "ansible==12.3.0";
-const CONDA: [&str; 7] = [
+const CONDA: [&str; 8] = [
+    "actionlint==1.7.12",
     "docker-cli==28.3.1",
     "docker-compose==5.5.1",
     "nodejs==20.20.2",
