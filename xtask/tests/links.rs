@@ -9,6 +9,7 @@ fn links_of_pages_lead_to_files_and_headings() {
     let mut pages = vec![
         root.join("README.md"),
         root.join("ARCHITECTURE.md"),
+        root.join("CHANGELOG.md"),
         root.join("CONTRIBUTING.md"),
     ];
     find_files(&root.join("docs"), "md", &mut pages);

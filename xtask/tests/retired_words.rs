@@ -91,8 +91,7 @@ fn retired_in(line: &str) -> Option<&'static (&'static str, &'static str)> {
 #[test]
 fn no_file_has_a_retired_word() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
-    let tops =
-        "crates docs packaging tests xtask README.md ARCHITECTURE.md CONTRIBUTING.md SECURITY.md";
+    let tops = "crates docs packaging tests xtask README.md ARCHITECTURE.md CHANGELOG.md CONTRIBUTING.md SECURITY.md";
     let mut paths: Vec<_> = tops.split(' ').map(|it| root.join(it)).collect();
     let mut found = Vec::new();
     while let Some(path) = paths.pop() {

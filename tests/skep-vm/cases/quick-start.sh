@@ -1,4 +1,4 @@
-# The README's quick start on three servers that have only SSH, and then upgrades under load. The first server is also the
+# A swarm and a stack on three servers that have only SSH, and then upgrades under load. The first server is also the
 # operator's machine, with its own copy of the program.
 # install: nothing
 # kernel: own

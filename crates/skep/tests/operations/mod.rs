@@ -12,6 +12,7 @@ mod running_stack;
 mod schedules;
 mod secret_variables;
 mod stalled_readers;
+mod tutorial;
 mod upgrade;
 
 use std::fs;

@@ -1,0 +1,98 @@
+//! Runs the commands of `docs/manual/tutorial.md`. Its two base images are stand-ins that mount this machine's PostgreSQL.
+
+use std::fs::{self, File};
+
+use skep_testkit::{Bucket, ChildGuard, Host, Lab, LabSpec, database, images, ssh};
+
+use super::{PROGRAM, assert_has, await_text, sh};
+
+const TUTORIAL: &str = include_str!("../../../../docs/manual/tutorial.md");
+
+/// Sets the password, and requires it over TCP, as the image `postgres` does.
+const POSTGRES: &str = r#"#!/bin/sh -e
+export PGDATA=/var/lib/postgresql/data
+nobody='/usr/bin/setpriv --reuid 65534 --regid 65534 --clear-groups'
+if [ ! -e $PGDATA/PG_VERSION ]; then
+  chown 65534 $PGDATA
+  echo "$POSTGRES_PASSWORD" >/tmp/password
+  $nobody initdb -U postgres --pwfile /tmp/password -A trust --locale C --no-sync
+  echo 'host all all all scram-sha-256' >>$PGDATA/pg_hba.conf
+fi
+exec $nobody postgres -h '*' -k /tmp -c dynamic_shared_memory_type=sysv
+"#;
+
+const WEBHOOK: &str = "
+import http.server
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_POST(self):
+        print(self.rfile.read(int(self.headers['Content-Length'])), flush=True)
+        self.send_response(204)
+        self.end_headers()
+http.server.HTTPServer(('', 8099), Handler).serve_forever()";
+
+fn import_images(host: &Host) {
+    let files = [("start", POSTGRES), ("bin/apt-get", "#!/bin/sh\n")];
+    let archive = images::scripts(&files).unwrap();
+    let programs = database::programs().unwrap();
+    let env = format!("ENV PATH={}:/bin:/usr/bin PGHOST=/tmp", programs.display());
+    for name in ["postgres:17", "debian:12-slim"] {
+        let import = ["import", "-c", &env, "-c", "CMD [\"/start\"]", "-", name];
+        host.docker_with_input(&import, &archive).ok();
+    }
+}
+
+/// Replaces the tutorial's first block, and leads its commands to the lab.
+fn settings(lab: &Lab, bucket: &Bucket) -> String {
+    let binds = database::binds().join(", ");
+    let services = format!("services: {{web: {{volumes: [{binds}]}}, db: {{volumes: [{binds}]}}}}");
+    let binds = lab.dir().join("binds.yml");
+    fs::write(&binds, services).unwrap();
+    let (path, first) = (
+        ssh::install(lab.dir(), PROGRAM.as_ref()).unwrap(),
+        lab.hosts[0].address,
+    );
+    format!(
+        r#"{path}; unset DOCKER_HOST
+        FIRST=ssh://host1 SECOND=ssh://host2 THIRD=ssh://host3 DOMAIN=shop.example.test
+        BUCKET={} KEY_ID=key SECRET_KEY=secret WEBHOOK=http://{first}:8099/
+        curl() {{ command curl --silent --insecure --noproxy '*' --resolve $DOMAIN:443:{first} "$@"; }}
+        skep() {{ [ "$1 $2" != 'stack deploy' ] || set -- "$@" -c {}; command skep "$@"; }}"#,
+        bucket.place,
+        binds.display()
+    )
+}
+
+#[test]
+fn the_commands_of_the_tutorial_work() {
+    let mut lab = Lab::new(&LabSpec::new(PROGRAM, 3)).unwrap();
+    lab.hosts.iter_mut().for_each(|it| it.start().unwrap());
+    let first = &lab.hosts[0];
+    lab.hosts.iter().for_each(import_images);
+    let bucket = Bucket::start(&first.namespace, &first.address.to_string()).unwrap();
+    let mut webhook = first.inside("python3");
+    webhook.stdout(File::create(lab.dir().join("alerts")).unwrap());
+    let _webhook = ChildGuard(webhook.args(["-c", WEBHOOK]).spawn().unwrap());
+
+    let settings = settings(&lab, &bucket);
+    let mut blocks = TUTORIAL.split("```sh\n").skip(2);
+    let mut run_next = |part: &str| {
+        let (block, _) = blocks.next().unwrap().split_once("```").unwrap();
+        assert_has(block, part);
+        sh(first, &format!("{settings}\n{block}")).ok()
+    };
+    assert_eq!(run_next("node ls").matches("Reachable").count(), 2);
+    run_next("secret create");
+    run_next("Dockerfile");
+    assert_has(&run_next("stack deploy"), "Visit 1");
+    assert_has(&run_next("volume backups"), "complete");
+    let restored = "skep volume restore --from shop_data --path dump.sql copy $BUCKET >/dev/null
+        skep run --rm -v copy:/copy debian:12-slim cat /copy/dump.sql";
+    let credentials = "set -a; . ./backup.env";
+    let dump = sh(first, &format!("{settings}\n{credentials}\n{restored}")).ok();
+    assert_has(&dump, "COPY public.visits (id) FROM stdin;\n1\n");
+    run_next("--webhook");
+    await_text(first, "cat ../alerts", "broken");
+    run_next("service rm");
+    assert_has(&run_next("stack rollback"), "Visit 2");
+    assert_eq!(blocks.next(), None);
+}
