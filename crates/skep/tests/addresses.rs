@@ -357,4 +357,16 @@ fn the_only_manager_runs_without_its_address_and_keeps_it() {
     host.start().unwrap();
     await_active(host);
     host.docker(&words("network create -d overlay inner")).ok();
+
+    // Its networks are set up again for the interface that has the address.
+    let starts = |host: &Host| {
+        let log = std::fs::read_to_string(host.dir.join("daemon.log")).unwrap();
+        log.matches("node starts in its swarm").count()
+    };
+    let (before, own) = (starts(host), host.address.octets()[3]);
+    set_address(host, own);
+    eventually("the node starts again", || {
+        (starts(host) > before).then_some(()).ok_or(host.log_tail())
+    });
+    await_active(host);
 }

@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use skep_objects::api::swarm::InitRequest;
 use tracing::{info, warn};
 
 use crate::SwarmConfig;
@@ -34,6 +35,36 @@ pub(super) fn note_interfaces(settings: &mut Settings, addresses: &Addresses) {
     ];
     let interfaces = interfaces.into_iter().flatten();
     settings.known_addresses = interfaces.flat_map(|it| addresses.all_of(it)).collect();
+}
+
+/// Applies the addresses of a request; empty ones are unchanged. One that the host has lost still counts as lost.
+pub(super) fn with_requested(
+    settings: &Settings,
+    asked: &InitRequest,
+    addresses: &Addresses,
+) -> Result<Settings, SwarmError> {
+    let mut new = settings.clone();
+    if !asked.listen_addr.is_empty() {
+        new.listen_addr = addresses.listen(&asked.listen_addr)?;
+    }
+    if !asked.advertise_addr.is_empty() {
+        new.advertise_addr = addresses.advertise(&asked.advertise_addr, None, new.listen_addr)?;
+    }
+    if !asked.data_path_addr.is_empty() {
+        new.data_path_addr = addresses.data_path(&asked.data_path_addr)?;
+    }
+    note_interfaces(&mut new, addresses);
+    new.known_addresses.clone_from(&settings.known_addresses);
+    // Without its interface, a lost address would count as one that a router translates.
+    let keep = |new: &mut Option<String>, old: &Option<String>| *new = new.take().or(old.clone());
+    if asked.advertise_addr.is_empty() {
+        keep(&mut new.advertise_interface, &settings.advertise_interface);
+    }
+    if !new.listen_addr.ip().is_unspecified() {
+        keep(&mut new.listen_interface, &settings.listen_interface);
+    }
+    keep(&mut new.data_path_interface, &settings.data_path_interface);
+    Ok(new)
 }
 
 /// Updates the settings of a starting node, whose host may have new addresses.
@@ -149,6 +180,25 @@ mod tests {
         let both = [("eth0", "203.0.113.1"), ("eth0", "10.0.0.1")];
         note_interfaces(&mut before, &host(&both));
         check(&before, &both[..1], waits);
+    }
+
+    #[test]
+    fn a_request_must_replace_a_lost_address() {
+        let (before, now) = (
+            settings("10.0.0.1:2377", None),
+            host(&[("ens3", "10.0.0.9")]),
+        );
+        let with = |advertise: &str| {
+            let asked = InitRequest {
+                listen_addr: "0.0.0.0:2377".to_owned(),
+                advertise_addr: advertise.to_owned(),
+                ..InitRequest::default()
+            };
+            moved(&with_requested(&before, &asked, &now)?, &now).map(|it| it.advertise_interface)
+        };
+        assert!(matches!(with(""), Err(SwarmError::AddressLost { .. })));
+        assert_eq!(with("10.0.0.9").unwrap().as_deref(), Some("ens3"));
+        assert_eq!(with("203.0.113.1").unwrap(), None);
     }
 
     #[test]

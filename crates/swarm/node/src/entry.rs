@@ -28,18 +28,11 @@ impl SwarmNode {
 
     /// Restarts a manager that lost its quorum as the only manager, with its state.
     async fn force_new_cluster(&self, request: InitRequest) -> Result<String, SwarmError> {
-        let Some(mut settings) = self.inner.dir.settings()? else {
+        let Some(settings) = self.inner.dir.settings()? else {
             return Err(SwarmError::NotMember);
         };
         let addresses = address_change::current_addresses(&self.inner.config)?;
-        if !request.listen_addr.is_empty() {
-            settings.listen_addr = addresses.listen(&request.listen_addr)?;
-        }
-        if !request.advertise_addr.is_empty() {
-            let listen = settings.listen_addr;
-            settings.advertise_addr = addresses.advertise(&request.advertise_addr, None, listen)?;
-        }
-        address_change::note_interfaces(&mut settings, &addresses);
+        let settings = address_change::with_requested(&settings, &request, &addresses)?;
         if let MembershipState::Locked = &*self.membership() {
             return Err(SwarmError::Locked);
         }

@@ -23,6 +23,8 @@ const ELECTION_TIME: Duration = Duration::from_secs(5);
 
 pub(super) struct Member {
     pub(super) settings: Settings,
+    /// It started without its address, so its overlay networks have another interface's MTU and source address.
+    pub(super) lacked_address: bool,
     pub(super) status: watch::Receiver<MemberStatus>,
     pub(super) manager: watch::Receiver<CurrentManager>,
     stop: CancellationToken,
@@ -54,6 +56,7 @@ impl Member {
         let handle = tokio::spawn(run.run(entry));
         Self {
             settings,
+            lacked_address: false,
             status,
             manager,
             stop,

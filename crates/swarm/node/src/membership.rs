@@ -105,7 +105,9 @@ pub(crate) fn resume(
             return MembershipState::Broken(settings, Arc::new(error.into()));
         }
     };
-    match address_change::follow(config, &settings) {
+    let followed = address_change::follow(config, &settings);
+    let lacked_address = followed.is_err();
+    match followed {
         Ok(now) if now == settings => {}
         Ok(now) => {
             settings = now;
@@ -146,7 +148,9 @@ pub(crate) fn resume(
         }
         Err(error) => return MembershipState::Broken(settings, Arc::new(error.into())),
     };
-    MembershipState::Member(Member::spawn(Arc::clone(config), settings, entry))
+    let mut member = Member::spawn(Arc::clone(config), settings, entry);
+    member.lacked_address = lacked_address;
+    MembershipState::Member(member)
 }
 
 /// The only manager needs no other node to run its own tasks, as on a laptop or a restored server. It keeps advertising

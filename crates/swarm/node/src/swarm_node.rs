@@ -88,10 +88,10 @@ impl SwarmNode {
     /// running node that only lacks its address continues, because a VPN may be restarting.
     async fn follow_addresses(&self) {
         let _change = self.inner.change.lock().await;
-        let is_waiting = self.membership().missing_address().is_some();
-        let before = match &*self.membership() {
-            MembershipState::Member(member) => member.settings.clone(),
-            MembershipState::Broken(settings, _) if is_waiting => settings.clone(),
+        let is_stopped = self.membership().missing_address().is_some();
+        let (before, is_waiting) = match &*self.membership() {
+            MembershipState::Member(member) => (member.settings.clone(), member.lacked_address),
+            MembershipState::Broken(settings, _) if is_stopped => (settings.clone(), true),
             _ => return,
         };
         let config = Arc::clone(&self.inner.config);
