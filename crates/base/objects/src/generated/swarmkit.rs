@@ -660,6 +660,9 @@ pub struct ContainerStatus {
     pub pid: i32,
     #[prost(int32, tag = "3")]
     pub exit_code: i32,
+    /// skep's own: the container can write to a volume, such as one that only its image declares.
+    #[prost(bool, tag = "1000")]
+    pub writes_volume: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PortStatus {

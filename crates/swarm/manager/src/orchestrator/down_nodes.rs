@@ -6,15 +6,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use skep_objects::LOST_AFTER_LABEL;
 use skep_objects::swarmkit::node_spec::Availability;
+use skep_objects::swarmkit::port_config::PublishMode;
+use skep_objects::swarmkit::task_status::RuntimeStatus;
 use skep_objects::swarmkit::{Mount, Node, Service, Task, TaskState, mount};
+use skep_objects::{LOST_AFTER_LABEL, PORTS_LABEL};
 use skep_store::View;
 
 use super::room::has_room;
 use super::scheduled::is_scheduled;
 use super::service::{self, Mode};
-use super::{restart, slot};
+use super::{restart, slot, update};
 use crate::clock::Moment;
 use crate::data_location::slot::{DataSlot, lost_after, parse_lost_after};
 use crate::named::labels;
@@ -89,19 +91,36 @@ fn volume_wait(mount: &Mount) -> Duration {
     }
 }
 
-/// Whether a replacement would start, and may run beside the task: it is no job, and writes to no storage that both could reach.
+/// Whether an equal replacement would start, and may run beside the task. During an update it would have a spec that may
+/// not work. Both could reach a named volume, and with an anonymous one the replacement would start empty.
 pub fn can_run_twice(service: &Service, task: &Task, view: &View) -> bool {
     let mode = Mode::of(service);
     let container = task.spec.as_ref().and_then(|it| it.container_spec());
     let writes_volume = container
         .iter()
         .flat_map(|it| &it.mounts)
-        .any(|it| it.r#type() == mount::Type::Volume && !it.readonly && !it.source.is_empty());
+        .any(|it| it.r#type() == mount::Type::Volume && !it.readonly);
+    let reported = task
+        .status
+        .as_ref()
+        .and_then(|it| it.runtime_status.as_ref());
     matches!(mode, Mode::Replicated { .. })
+        && !update::is_in_progress(service)
+        && !service::is_dirty(view, service, task)
+        && !has_host_port(task)
         && !writes_volume
+        && !matches!(reported, Some(RuntimeStatus::Container(it)) if it.writes_volume)
         && cluster_mounts(task, view).is_empty()
         && DataSlot::of_task(view, task).is_none()
         && restart::is_due(task, &slot::slot_of(view, task, mode), mode)
+}
+
+/// Its clients use the node's address, so a replacement elsewhere would not serve them.
+fn has_host_port(task: &Task) -> bool {
+    let container = task.spec.as_ref().and_then(|it| it.container_spec());
+    let mut ports = task.endpoint.iter().flat_map(|it| &it.ports);
+    ports.any(|it| it.publish_mode() == PublishMode::Host)
+        || container.is_some_and(|it| it.labels.contains_key(PORTS_LABEL))
 }
 
 fn stay_for_lack_of_nodes(task: &Task, view: &View) -> Option<Stay> {

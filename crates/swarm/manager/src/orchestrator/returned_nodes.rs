@@ -11,7 +11,7 @@ use skep_store::{Tx, TxError, View};
 
 use super::down_nodes::{STALL_TOLERANCE, can_run_twice};
 use super::service::{self, Mode};
-use super::{slot, update};
+use super::slot;
 
 const MAX_BYTES: usize = 1 << 20;
 
@@ -40,8 +40,6 @@ fn replacement(view: &View, old: &Task) -> Option<Arc<Task>> {
     let is_wanted = old.wanted_state() == TaskState::Shutdown
         && !old.has_stopped()
         && can_run_twice(service, old, view)
-        && !update::is_in_progress(service)
-        && !service::is_dirty(view, service, old)
         && !service::has_lost_node(view, old)
         && service::meets_constraints(view.node(&old.node_id)?, &service::task_spec(service));
     let mut live = slot::slot_of(view, old, Mode::of(service));

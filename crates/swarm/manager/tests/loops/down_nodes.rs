@@ -7,8 +7,8 @@ use skep_objects::LOST_AFTER_LABEL;
 use skep_objects::swarmkit::node_spec::Availability;
 use skep_objects::swarmkit::node_status::State::{Down, Ready};
 use skep_objects::swarmkit::{
-    Driver, GlobalService, Mount, ServiceSpec, TaskState, mount, service_spec::Mode,
-    task_spec::Runtime,
+    ContainerStatus, Driver, GlobalService, Mount, PortConfig, ServiceSpec, TaskState, mount,
+    port_config::PublishMode, service_spec::Mode, task_spec::Runtime, task_status::RuntimeStatus,
 };
 
 use crate::loops::sim::{Sim, placement_mut};
@@ -87,10 +87,37 @@ fn a_task_without_local_data_moves_at_once_if_it_can_run_twice() {
         options: [("type".into(), "nfs".into())].into(),
     };
     check_moves_after(Sim::with_web(1, |_| ()), Duration::ZERO);
-    for (source, driver, seconds) in [("", Driver::default(), 0), ("data", nfs, 15)] {
+    for (source, driver) in [("", Driver::default()), ("data", nfs)] {
         let sim = Sim::with_web(1, |spec| mount_volume(spec, source, driver));
-        check_moves_after(sim, seconds * SECOND);
+        check_moves_after(sim, 15 * SECOND);
     }
+}
+
+#[test]
+fn a_task_with_a_host_port_or_a_volume_of_its_image_outlasts_a_stall() {
+    let sim = Sim::with_web(1, |spec| {
+        let port = PortConfig {
+            target_port: 80,
+            published_port: 80,
+            publish_mode: PublishMode::Host.into(),
+            ..PortConfig::default()
+        };
+        spec.endpoint.get_or_insert_default().ports.push(port);
+    });
+    check_moves_after(sim, 15 * SECOND);
+
+    let sim = Sim::with_web(1, |_| ());
+    let task = sim.live("web")[0].id.clone();
+    let reported = RuntimeStatus::Container(ContainerStatus {
+        writes_volume: true,
+        ..ContainerStatus::default()
+    });
+    sim.write(|tx| {
+        tx.edit_task(&task, |it| {
+            it.status.get_or_insert_default().runtime_status = Some(reported)
+        })
+    });
+    check_moves_after(sim, 15 * SECOND);
 }
 
 #[test]
@@ -195,6 +222,26 @@ fn an_update_waits_for_the_node_too() {
     sim.set_node_state(&node, Ready);
     sim.advance(MINUTE);
     assert_eq!(crate::loops::sim::image(&sim.live("web")[0]), "nginx:2");
+}
+
+#[test]
+fn a_stall_does_not_give_a_task_the_spec_of_a_paused_update() {
+    let mut sim = Sim::with_web(1, |_| ());
+    let before = sim.live_ids("web");
+    let id = sim.live("web")[0].service_id.to_string();
+    sim.write(|tx| {
+        tx.edit_service(&id, |it| {
+            crate::loops::sim::set_image(it.spec.as_mut().unwrap(), "broken:2");
+            it.spec_version.get_or_insert_default().index += 1;
+            let status = it.update_status.get_or_insert_default();
+            status.set_state(skep_objects::swarmkit::update_status::UpdateState::Paused);
+        })
+    });
+    let node = cut(&mut sim);
+    sim.advance(10 * SECOND);
+    sim.set_node_state(&node, Ready);
+    sim.advance(MINUTE);
+    assert_eq!(sim.live_ids("web"), before);
 }
 
 #[test]

@@ -147,7 +147,7 @@ pub fn run(tx: &mut Tx, task: &str) -> Result<(), TxError> {
         status.runtime_status = Some(RuntimeStatus::Container(ContainerStatus {
             container_id: "c".repeat(64),
             pid: 4711,
-            exit_code: 0,
+            ..ContainerStatus::default()
         }));
     })?;
     Ok(())

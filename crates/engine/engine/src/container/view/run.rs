@@ -17,6 +17,8 @@ pub struct ContainerRun {
     pub exit_code: i64,
     /// Ports as published while it runs.
     pub ports: PortMap,
+    /// Whether it mounts a volume that is not read-only.
+    pub writes_volume: bool,
 }
 
 impl Views {
@@ -30,6 +32,10 @@ impl Views {
             id: record.id.clone(),
             pid: state.pid,
             exit_code: state.exit_code,
+            writes_volume: record
+                .mounts
+                .iter()
+                .any(|it| it.point.kind == "volume" && it.point.rw),
             ports: match state.running {
                 true => state.ports.clone(),
                 false => PortMap::new(),

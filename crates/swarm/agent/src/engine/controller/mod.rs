@@ -343,6 +343,7 @@ impl Controller for EngineController {
             container_id: run.id,
             pid: run.pid,
             exit_code: i32::try_from(run.exit_code).unwrap_or(i32::MAX),
+            writes_volume: run.writes_volume,
         };
         let mut ports = published(&self.task(), run.ports);
         ports.extend(self.named_port());

@@ -92,7 +92,7 @@ impl Sessions {
         }
     }
 
-    /// If several nodes are silent, and they are most of the others, the fault is probably at this manager or its
+    /// If most nodes of the swarm are silent, the fault is probably at this manager or its
     /// switch. They get as long as after a change of leader. Their next call does not end that time, because their
     /// sessions may have broken.
     fn excuse_silent_majority(&mut self, now: Instant) {
@@ -103,7 +103,7 @@ impl Sessions {
             .map(|(_, entry)| entry)
             .partition(|entry| entry.is_silent(&timing, now));
         // A heartbeat period that a user has set applies exactly.
-        if timing.probe.is_none() || silent.len() < 2 || silent.len() <= heard.len() {
+        if timing.probe.is_none() || silent.len() <= heard.len() + 1 {
             return;
         }
         if silent

@@ -209,7 +209,13 @@ fn a_node_s_own_session_does_not_let_it_describe_itself_without_end() {
 fn nodes_that_are_silent_together_get_longer_if_they_are_most() {
     // All other nodes, the silent ones among them, and when these are down.
     let long = Timing::DEFAULT.unknown;
-    for (all, silent, after) in [(1, 1, GRACE), (2, 2, long), (4, 2, GRACE), (5, 3, long)] {
+    for (all, silent, after) in [
+        (1, 1, GRACE),
+        (2, 2, long),
+        (3, 2, GRACE),
+        (4, 2, GRACE),
+        (4, 3, long),
+    ] {
         let (mut sessions, start) = sessions();
         let nodes: Vec<String> = (0..all).map(|n| format!("n{n}")).collect();
         let open = |node: &String| sessions.register(node, "", start).unwrap();
