@@ -73,6 +73,17 @@ fn project_files_roll_out_and_written_data_stays() {
     deploy(2, "replaced");
     assert_eq!(await_app("12 12 {{ title }}").1, id);
 
+    // A hook that fails has the new script, and the running task keeps its own.
+    fs::write(&script, "#!/bin/sh\nexit 1\n").unwrap();
+    let hook = "    deploy: {labels: {skep.pre-deploy: /scripts/run}}\n  db:";
+    fs::write(&file, FILE.replace("IMAGE", IMAGE).replace("  db:", hook)).unwrap();
+    let path = file.display().to_string();
+    manager
+        .skep(&["stack", "deploy", "--atomic", "-c", &path, "shop"])
+        .refused();
+    let kept = docker(host, &format!("exec {id} cat /scripts/run"));
+    assert!(kept.contains("printf 2"), "{kept}");
+
     let other = cluster
         .hosts
         .iter()

@@ -9,6 +9,7 @@ mod mounts;
 mod plugin;
 mod project_files;
 mod pull;
+mod removed_writers;
 mod replicated;
 pub(crate) mod sockets;
 mod volumes;
@@ -35,6 +36,7 @@ use crate::executor::{Controller, Executor, TaskError};
 use container::{is_made_here, is_node_local};
 use controller::EngineController;
 use pull::Puller;
+use removed_writers::RemovedWriters;
 use volumes::VolumeTasks;
 
 const TASK_LABEL: &str = "com.docker.swarm.task.id";
@@ -64,6 +66,7 @@ struct Host {
     supervisor: Supervisor,
     volumes: NodeVolumes,
     volume_tasks: Arc<VolumeTasks>,
+    removed_writers: RemovedWriters,
     /// Tasks with a controller, and the overlay networks that each uses.
     live: Mutex<BTreeMap<String, BTreeSet<String>>>,
     /// See [`Executor::set_busy_tasks`].
@@ -86,6 +89,7 @@ impl EngineExecutor {
         let host = Host {
             volumes: NodeVolumes::open(root, sockets, plugins, volume_tasks.clone()),
             volume_tasks,
+            removed_writers: RemovedWriters::default(),
             engine,
             puller: Puller::new(images, config.prefer_local_images),
             extras: config.extras,
@@ -275,8 +279,11 @@ impl Executor for EngineExecutor {
                 volumes: true,
                 link: false,
             };
-            if let Err(error) = self.host.engine.remove(&container.id, options).await {
-                warn!(%error, container.id = %container.id, "removing the container of a former task failed");
+            match self.host.engine.remove(&container.id, options).await {
+                Ok(()) => project_files::remove_private_copies(&self.host, task_id),
+                Err(error) => {
+                    warn!(%error, container.id = %container.id, "removing the container of a former task failed");
+                }
             }
         }
     }

@@ -166,6 +166,13 @@ impl Host {
         }
     }
 
+    /// A storage driver is left out: it runs until its volumes are unmounted, which may need its successor.
+    pub(super) fn note_removal(&self, task: &Task, container: &str) {
+        if !self.driver_folder(&task.id).exists() {
+            self.removed_writers.add(task, container);
+        }
+    }
+
     fn driver_folder(&self, task_id: &str) -> PathBuf {
         // A socket path is limited to about a hundred bytes.
         let short = task_id.get(..12).unwrap_or(task_id);
@@ -184,6 +191,7 @@ impl Host {
     /// Removes what a task has beside its container.
     pub(super) fn forget_volumes(&self, task_id: &str) {
         self.volume_tasks.tasks.lock().remove(task_id);
+        super::project_files::remove_private_copies(self, task_id);
         // Only its socket is in it, and most tasks have none.
         let _ = skep_image::tree::remove_all(self.driver_folder(task_id));
     }

@@ -18,7 +18,9 @@ use skep_engine::{EngineError, HealthState, Phase, RemoveOptions};
 use skep_objects::ErrorKind;
 use skep_objects::jobs::may_complete;
 use skep_objects::problems::ENDED_WITH_HOST;
-use skep_objects::swarmkit::{ContainerStatus, LogSubscriptionOptions, PortStatus, Task};
+use skep_objects::swarmkit::{
+    ContainerStatus, LogSubscriptionOptions, PortStatus, Task, TaskState,
+};
 use skep_objects::task_state::START_FAILED;
 use skep_objects::timestamp;
 use skep_supervisor::Degradation;
@@ -63,6 +65,9 @@ impl EngineController {
         let name = task_name(task);
         let is_created = host.engine.watch_container(&name).is_ok();
         host.volume_tasks.note(task, &name);
+        if task.wanted_state() == TaskState::Remove {
+            host.note_removal(task, &name);
+        }
         Self {
             host,
             task: Mutex::new(Arc::new(task.clone())),
@@ -131,7 +136,8 @@ impl EngineController {
             .await_replicated(task, false, &self.waits_for)
             .await?;
         project_files::copy(&self.host, task, &self.dependencies, Scope::Missing).await?;
-        let (spec, devices) = self.host.with_volumes(task, spec).await?;
+        let (mut spec, devices) = self.host.with_volumes(task, spec).await?;
+        project_files::mount_private_copies(&self.host, &task.id, &mut spec);
         let mut request = container(task, &spec, &node, files, &self.host.extras)?;
         if !devices.is_empty() {
             let known = request.host_config.devices.get_or_insert_default();
@@ -170,6 +176,9 @@ async fn run_to_end<T: Send + 'static>(
 impl Controller for EngineController {
     async fn update(&self, task: &Task) {
         *self.task.lock() = Arc::new(task.clone());
+        if task.wanted_state() == TaskState::Remove {
+            self.host.note_removal(task, &self.name);
+        }
     }
 
     async fn prepare(&self) -> Result<(), TaskError> {
@@ -215,6 +224,8 @@ impl Controller for EngineController {
             // After a boot the container is there, and its volumes are not yet.
             let task = self.task();
             self.host.mounted_volumes(&task).await?;
+            let writers = &self.host.removed_writers;
+            writers.have_stopped(&self.host.engine, &task).await?;
             let warning =
                 project_files::copy(&self.host, &task, &self.dependencies, Scope::All).await?;
             *self.warning.lock() = warning;
@@ -315,6 +326,7 @@ impl Controller for EngineController {
     }
 
     async fn remove(&self) -> Result<(), TaskError> {
+        self.host.note_removal(&self.task(), &self.name);
         self.outlive_volumes().await;
         let stopped = self.stop().await;
         let options = RemoveOptions {
@@ -331,6 +343,7 @@ impl Controller for EngineController {
         // A container that is still there may run, and then its volumes stay mounted.
         if removed.is_ok() {
             self.host.forget_volumes(&self.task().id);
+            self.host.removed_writers.forget(&self.task(), &self.name);
         }
         removed.and(stopped)
     }

@@ -1,15 +1,21 @@
 //! Copies the files of a Compose project from a task's secrets to the sources of its bind mounts.
+//!
+//! What no service writes to, and the node does not have, goes to a directory of the task instead. Then a hook, an update or
+//! another stack cannot change the files of running tasks.
 
 mod copier;
 
+use std::fs::DirBuilder;
 use std::io::ErrorKind;
-use std::path::Path;
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use skep_objects::problems::list;
 use skep_objects::project_files::{Entry, mount_target};
-use skep_objects::swarmkit::{Task, mount};
+use skep_objects::swarmkit::secret_reference::Target;
+use skep_objects::swarmkit::{ContainerSpec, Task, mount};
 use tracing::warn;
 
 use self::copier::Copier;
@@ -54,7 +60,16 @@ pub(super) async fn copy(
             .ok_or_else(|| missing("secret", &reference.secret_name))?;
         let markers = host.engine.config().data_root.join("project-files");
         let (source, is_writable) = (mount.source.clone(), !mount.readonly);
+        let is_shared = is_writable
+            || matches!(&reference.target, Some(Target::File(it)) if it.mode & 0o200 != 0);
+        let private = private_path(host, &task.id, &mount.target);
         let copying = tokio::task::spawn_blocking(move || {
+            if scope == Scope::Missing && !is_shared && !Path::new(&source).exists() {
+                return copy_privately(&private, &Entry::unpack(&secret.data)?);
+            }
+            if private.exists() {
+                return Ok(Vec::new());
+            }
             let _turn = COPYING
                 .try_lock_for(COPY_TIMEOUT)
                 .ok_or(ErrorKind::TimedOut)?;
@@ -83,6 +98,56 @@ pub(super) async fn copy(
             list(missed.iter().map(String::as_str))
         )
     }))
+}
+
+/// Gives the mounts for which [`copy`] has made a private copy that source.
+pub(super) fn mount_private_copies(host: &Host, task: &str, spec: &mut ContainerSpec) {
+    let targets = Vec::from_iter(spec.secrets.iter().filter_map(mount_target));
+    for mount in spec
+        .mounts
+        .iter_mut()
+        .filter(|it| targets.contains(&it.target.as_str()))
+    {
+        let private = private_path(host, task, &mount.target);
+        if private.exists() {
+            mount.source = private.display().to_string();
+            // The engine refuses the default propagation below its data root.
+            mount.bind_options = None;
+        }
+    }
+}
+
+pub(super) fn remove_private_copies(host: &Host, task: &str) {
+    // Most tasks have none.
+    let _ = skep_image::tree::remove_all(task_dir(host, task));
+}
+
+fn file_name(text: &str) -> String {
+    skep_image::digest_of(text.as_bytes()).replace("sha256:", "")
+}
+
+fn task_dir(host: &Host, task: &str) -> PathBuf {
+    host.engine
+        .config()
+        .data_root
+        .join("project-copies")
+        .join(file_name(task))
+}
+
+fn private_path(host: &Host, task: &str, target: &str) -> PathBuf {
+    task_dir(host, task).join(file_name(target)).join("copy")
+}
+
+/// The copy's parent holds nothing else, and only root may enter it.
+fn copy_privately(path: &Path, entry: &Entry) -> std::io::Result<Vec<PathBuf>> {
+    let parent = path.parent().ok_or(ErrorKind::InvalidInput)?;
+    // An earlier attempt may have left a part.
+    let _ = std::fs::remove_dir_all(parent);
+    DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(parent)?;
+    Copier::run(&parent.join("markers"), path, entry, false)
 }
 
 #[cfg(test)]

@@ -121,7 +121,7 @@ pub(super) fn add(
                     .secrets
                     .push(json!({"Name": secret, "Labels": {NAMESPACE_LABEL: name}, "Data": data}));
                 for spec in stack.services.iter_mut().filter(|it| is_user(it)) {
-                    add_references(spec, source, &secret);
+                    add_references(spec, source, &secret, is_written || has_data);
                 }
             }
             Ok(None) => {}
@@ -183,10 +183,12 @@ fn needs_copy(spec: &Value, source: &str, running: &[Value]) -> bool {
         && current(spec, running).is_none_or(has_copy)
 }
 
-fn add_references(spec: &mut Value, source: &str, secret: &str) {
+/// The mode tells the node whether any service of the stack can write to the source.
+fn add_references(spec: &mut Value, source: &str, secret: &str, is_written: bool) {
+    let mode = if is_written { 0o600 } else { 0o400 };
     let mut all = Vec::from_iter(items(spec, SECRETS).cloned());
     for target in targets(spec, source) {
-        let file = json!({"Name": target, "UID": "0", "GID": "0", "Mode": 0o400});
+        let file = json!({"Name": target, "UID": "0", "GID": "0", "Mode": mode});
         all.push(json!({"File": file, "SecretID": "", "SecretName": secret}));
     }
     spec["TaskTemplate"]["ContainerSpec"]["Secrets"] = all.into();
