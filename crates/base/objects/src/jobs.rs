@@ -143,15 +143,20 @@ pub fn has_service_label(task: &Task, label: &str) -> bool {
         .is_some_and(|it| !it.is_empty())
 }
 
+/// Whether the task's service had `skep.compose=true` when the task was created.
+#[must_use]
+pub fn is_from_compose(task: &Task) -> bool {
+    let annotations = task.service_annotations.as_ref();
+    let label = annotations.and_then(|it| it.labels.get(crate::COMPOSE_LABEL));
+    label.is_some_and(|it| go_bool::parse(it) == Some(true))
+}
+
 /// Whether this is a task of a Compose file's service for which exit code 0 is a success, and final.
 #[must_use]
 pub fn may_complete(task: &Task) -> bool {
     use crate::swarmkit::restart_policy::RestartCondition;
-    let annotations = task.service_annotations.as_ref();
-    let label = annotations.and_then(|it| it.labels.get(crate::COMPOSE_LABEL));
     let policy = task.spec.as_ref().and_then(|it| it.restart.as_ref());
-    label.is_some_and(|it| crate::go_bool::parse(it) == Some(true))
-        && policy.is_some_and(|it| it.condition() != RestartCondition::Any)
+    is_from_compose(task) && policy.is_some_and(|it| it.condition() != RestartCondition::Any)
 }
 
 /// Otherwise the labels are those of a swarm-cronjob that runs as a service, and have no effect here.

@@ -106,6 +106,26 @@ fn an_application_is_released_as_a_whole() {
     );
 }
 
+#[test]
+fn an_atomic_rollback_past_a_failed_release_keeps_the_new_password() {
+    let cluster = start();
+    let host = &cluster.hosts[0];
+    sh(
+        host,
+        &format!("{FILES}\nV=1 {DEPLOY} shop; printf key-2 >key"),
+    )
+    .ok();
+    sh(host, &format!("V=crash {DEPLOY} shop")).refused();
+    started(host);
+    let refusal = sh(host, &format!("V=badsql {DEPLOY} --atomic shop")).refused();
+    assert_has(&refusal, "It was rolled back.");
+    let log = started(host);
+    assert!(
+        log.contains("app 1 key-2") && !log.contains("key-1"),
+        "{log}"
+    );
+}
+
 fn an_invalid_file_changes_nothing(host: &Host) {
     for (keys, cause) in [
         (

@@ -5,7 +5,8 @@ use skep_manager::support::{ControlError, Hold, keep_grown_sizes, remove_service
 use skep_objects::AUTOSCALE_MAX_LABEL;
 use skep_objects::swarmkit::update_status::UpdateState;
 use skep_objects::swarmkit::{
-    CreateServiceRequest, RemoveServiceRequest, Service, ServiceSpec, UpdateServiceRequest,
+    CreateServiceRequest, RemoveServiceRequest, Service, ServiceSpec, TaskState,
+    UpdateServiceRequest,
 };
 use skep_store::{StoreObject as _, Tx};
 
@@ -155,6 +156,12 @@ pub fn prepare_rollback(
     if !is_same {
         with_features::update_now(tx, features, update_request(&stored, spec.clone()))?;
         tx.edit_service(&stored.id, |it| it.job_status = stored.job_status)?;
+        // The next attempt of a failing one still has the spec that is rolled back.
+        let tasks = tx.tasks_by_service(&stored.id);
+        let waiting = tasks.filter(|it| it.observed_state() < TaskState::Starting);
+        for id in Vec::from_iter(waiting.map(|it| it.id.clone())) {
+            tx.edit_task(&id, |it| it.set_desired_state(TaskState::Remove))?;
+        }
     }
     Ok(false)
 }

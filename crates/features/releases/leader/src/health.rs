@@ -19,6 +19,9 @@ const DEFAULT_MONITOR_MS: i64 = 5000;
 /// A service that exits with 0 and restarts after at least this delay is periodic, and not failing.
 const PERIODIC_DELAY_SECONDS: i64 = 60;
 
+/// How long `service_started` waits for a health check in a stack's first release.
+const HEALTH_GRACE_MS: i64 = 10_000;
+
 const MAX_CLOCK_SKEW_MS: i64 = 60_000;
 
 /// Times are milliseconds since 1970.
@@ -198,6 +201,22 @@ impl Health {
             Condition::Healthy => self.up >= self.wanted,
             Condition::Completed => self.completed >= self.wanted,
         }
+    }
+
+    /// When a task whose container runs, and is not healthy yet, counts as started anyway.
+    pub fn overdue_at(&self) -> Option<i64> {
+        let starting = self
+            .pending
+            .as_ref()
+            .filter(|it| it.observed_state() == TaskState::Starting)?;
+        let since = self
+            .failed
+            .first()
+            .unwrap_or(starting)
+            .meta
+            .as_ref()?
+            .updated_at?;
+        Some(millis(since).saturating_add(HEALTH_GRACE_MS))
     }
 
     pub fn is_ready(&self, now: i64) -> bool {

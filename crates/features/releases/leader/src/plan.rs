@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use skep_manager::support::ControlError;
+use skep_objects::project_files::mount_target;
 use skep_objects::swarmkit::{ServiceSpec, port_config::PublishMode};
 use skep_release::Condition;
 use skep_store::View;
@@ -22,6 +23,9 @@ pub fn steps(view: &View, all: &Specs, services: Vec<(String, Stage)>) -> Result
             .unwrap_or_default();
         depends_on.retain(|it, _| names.contains(it));
         Step {
+            goes_first: stage == Stage::Waiting
+                && depends_on.is_empty()
+                && is_database_with_new_secret(view, all, &service),
             service,
             stage,
             depends_on,
@@ -51,6 +55,24 @@ pub fn steps(view: &View, all: &Specs, services: Vec<(String, Stage)>) -> Result
     Ok(steps)
 }
 
+/// Its clients get the secret too, and would fail if they restarted with it. An image that other services share is the
+/// application's.
+fn is_database_with_new_secret(view: &View, all: &Specs, name: &str) -> bool {
+    let old = view.service_by_name(name).and_then(|it| it.spec.as_ref());
+    let (Some(old), Ok(new)) = (old, all.of(name)) else {
+        return false;
+    };
+    let mut mounts = new.container_spec().into_iter().flat_map(|it| &it.mounts);
+    specs::changed_secrets(old, new).any(|it| mount_target(it.1).is_none())
+        && !specs::is_job(new)
+        && mounts.any(|it| !it.readonly && !it.source.is_empty())
+        && all
+            .iter()
+            .filter(|it| specs::image(it) == specs::image(new))
+            .count()
+            == 1
+}
+
 /// A service that takes a port of the routing mesh waits for the one that gives it up.
 fn follow_moved_ports(view: &View, all: &Specs, steps: &mut [Step]) -> Result<()> {
     let ports = |spec: Option<&ServiceSpec>| {
@@ -75,6 +97,7 @@ fn follow_moved_ports(view: &View, all: &Specs, steps: &mut [Step]) -> Result<()
             .iter()
             .filter_map(|it| holders.get(it))
         {
+            step.goes_first = false;
             step.depends_on
                 .entry(holder.clone())
                 .or_insert(Condition::Started);

@@ -53,6 +53,9 @@ pub struct Step {
     pub depends_on: Dependencies,
     /// A hook depends on it, so it does not wait for the release's hooks.
     pub precedes_hooks: bool,
+    /// It stores data and gets a new secret, as a database does its password. The services that have not begun wait for it.
+    #[serde(default)]
+    pub goes_first: bool,
     /// The highest number of its new tasks that were up. A higher one counts as progress.
     pub tasks_up: u64,
     /// The version that its spec got.

@@ -199,10 +199,15 @@ impl Rollout<'_> {
             .steps
             .iter()
             .all(|it| it.stage >= Stage::Waiting);
+        let may_start = |step: &Step| have_hooks_passed || step.precedes_hooks;
+        let is_awaited = |it: &Step| it.goes_first && it.stage < Stage::Ready && may_start(it);
+        let has_awaited = self.progress.steps.iter().any(is_awaited);
         let mut due = Vec::new();
         for (index, step) in self.progress.steps.clone().into_iter().enumerate() {
             let is_next = step.stage == Stage::NeedsHook
-                || step.stage == Stage::Waiting && (have_hooks_passed || step.precedes_hooks);
+                || step.stage == Stage::Waiting
+                    && may_start(&step)
+                    && (step.goes_first || !has_awaited);
             if is_next && self.are_dependencies_met(&step, now) {
                 due.push((index, step));
             }
@@ -256,6 +261,10 @@ impl Rollout<'_> {
             let is_met = match (step.stage, condition) {
                 (Stage::NeedsHook, Condition::Started) => {
                     health.is_ready(now) || health.up == 0 && !health.failed.is_empty()
+                }
+                // The health check of a new database may pass only after this service has initialised it.
+                (_, Condition::Started) if self.progress.is_first => {
+                    health.fulfills(condition) || health.overdue_at().is_some_and(|it| it <= now)
                 }
                 _ => health.fulfills(condition),
             };
@@ -332,7 +341,7 @@ impl Rollout<'_> {
         if now < deadline {
             let stable = unready
                 .iter()
-                .map(|it| it.1.stable_at)
+                .flat_map(|it| [it.1.stable_at, it.1.overdue_at().unwrap_or(0)])
                 .filter(|it| *it > now);
             return Next::Wait(stable.fold(deadline, i64::min));
         }

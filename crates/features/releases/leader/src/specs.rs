@@ -111,6 +111,21 @@ pub fn changed_secrets<'a>(
     })
 }
 
+/// Gives the spec the other one's secrets for the same targets, except project files.
+pub fn take_secrets(spec: &mut ServiceSpec, other: &ServiceSpec) {
+    let theirs = other
+        .container_spec()
+        .into_iter()
+        .flat_map(|it| &it.secrets);
+    let own = spec.task.as_mut().and_then(|it| it.container_spec_mut());
+    for secret in own.into_iter().flat_map(|it| &mut it.secrets) {
+        let same = theirs.clone().find(|it| it.target == secret.target);
+        if let Some(same) = same.filter(|it| mount_target(it).is_none()) {
+            secret.clone_from(same);
+        }
+    }
+}
+
 /// A line for a changed image, and for each secret that has another version.
 pub fn notable_changes(old: &ServiceSpec, new: &ServiceSpec) -> Vec<String> {
     let service = name(new);

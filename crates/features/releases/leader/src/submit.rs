@@ -35,7 +35,7 @@ pub fn submit(tx: &mut Tx, features: &LeaderServices, submission: Submission) ->
     match submission.action {
         Action::Deploy(deployment) => deploy(tx, features, stack, deployment),
         Action::RollBack(request) => {
-            let number = roll_back(tx, features, stack, &request)?;
+            let number = roll_back(tx, features, stack, &request, false)?;
             if request.release.is_none() {
                 refuse_old_secrets(tx, stack)?;
             }
@@ -107,11 +107,13 @@ fn deploy(
     begin(tx, features, stack, options, &all, steps, predecessor)
 }
 
+/// With `keeps_secrets`, the services keep their current versions of secrets.
 fn roll_back(
     tx: &mut Tx,
     features: &LeaderServices,
     stack: &str,
     request: &RollbackRequest,
+    keeps_secrets: bool,
 ) -> Result<u64> {
     supersede(tx, stack)?;
     let releases = Progress::of_stack(tx, stack)?;
@@ -130,9 +132,14 @@ fn roll_back(
     let (wanted, mut all) = (target.specs(tx)?, target.specs(tx)?);
     let current = history::current_specs(tx, stack)?;
     history::add_current(tx, stack, &current, false)?;
+    for (name, entry) in all.services.iter_mut().filter(|_| keeps_secrets) {
+        if let Some(running) = current.services.get(name) {
+            specs::take_secrets(&mut entry.spec.0, &running.spec.0);
+        }
+    }
     current.iter().try_for_each(|it| hold_back_image(tx, it))?;
     // Otherwise the next use of a name would get the content that is being rolled back.
-    for container in wanted.iter().filter_map(|it| it.container_spec()) {
+    for container in all.iter().filter_map(|it| it.container_spec()) {
         let secrets = container.secrets.iter().map(|it| &it.secret_id);
         for id in secrets.chain(container.configs.iter().map(|it| &it.config_id)) {
             make_newest(tx, stack, id)?;
@@ -209,6 +216,8 @@ pub fn fail(
                 release: progress.predecessor,
                 ..RollbackRequest::default()
             },
+            // The last good release may have a password that was changed since.
+            progress.predecessor.is_none(),
         ),
         true => {
             let options = Options {

@@ -4,12 +4,13 @@ use std::{collections::BTreeMap, sync::Arc};
 
 pub use skep_objects::convert::network::is_ingress;
 use skep_objects::{
+    jobs::is_from_compose,
     skep_v1::{NodeEndpoint, ServiceEndpoint, TaskEndpoint},
     swarmkit::{
         Annotations, EndpointSpec, Network, NetworkAttachment, NetworkAttachmentConfig, Node,
         PortConfig, Service, ServiceSpec, Task, TaskState, endpoint_spec::ResolutionMode,
         node_status, port_config::PublishMode, service_spec::Mode, task_spec::Runtime,
-        task_status::RuntimeStatus,
+        task_status::RuntimeStatus, update_config::UpdateOrder,
     },
 };
 use skep_store::{StoreObject, View};
@@ -69,7 +70,9 @@ pub fn task_endpoint(
             .is_some_and(|status| status.state() != node_status::State::Down)
     });
     let is_dockerd = node.is_some_and(|node| is_dockerd(node));
-    let serves = is_last || up && task.observed_state() == TaskState::Running && !is_leaving(task);
+    let is_reachable = task.observed_state() == TaskState::Running
+        || serves_while_starting(view, task, attachment);
+    let serves = is_last || up && is_reachable && !is_leaving(task);
     // dockerd uses its own encryption, which not every kernel supports.
     let needs_ipsec = is_dockerd && view.network(network).is_some_and(is_encrypted);
     // dockerd's containers have only an IPv4 address on the mesh, and do not learn the IPv6 addresses of others.
@@ -103,6 +106,26 @@ pub fn task_endpoint(
             )
             && task.observed_state() < TaskState::Running,
     })
+}
+
+/// As under Compose, other services reach a service's only task before it is healthy: its health check may need them.
+/// Published ports and routes wait.
+fn serves_while_starting(view: &View, task: &Task, attachment: &NetworkAttachment) -> bool {
+    let is_only_task = |spec: &ServiceSpec| {
+        matches!(&spec.mode, Some(Mode::Replicated(mode)) if mode.replicas == 1)
+            && [&spec.update, &spec.rollback].iter().all(|it| {
+                it.as_ref()
+                    .is_none_or(|it| it.order() == UpdateOrder::StopFirst)
+            })
+    };
+    let spec = || view.service(&task.service_id)?.spec.as_ref();
+    task.observed_state() == TaskState::Starting
+        && is_from_compose(task)
+        && attachment
+            .network
+            .as_deref()
+            .is_some_and(|it| !is_ingress(it))
+        && spec().is_some_and(is_only_task)
 }
 
 /// The host name that the task's node gives its container.
