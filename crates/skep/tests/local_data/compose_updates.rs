@@ -1,4 +1,4 @@
-//! What an update of a Compose project keeps: the volumes of an image, and the node of a loopback port.
+//! Updates of Compose projects: the volumes and nodes that they keep, and the order in which a new password arrives.
 
 use std::fs;
 
@@ -53,4 +53,84 @@ fn an_update_keeps_image_volumes_and_the_node_of_a_loopback_port() {
     }
     let tasks = skep(manager, "service ps shop_web");
     assert!(tasks.contains("127.0.0.1:8080->80/tcp"), "{tasks}");
+}
+
+/// `seed` becomes healthy only when `init` has reached it. `worker` fails if it starts before `db` listens.
+const OLD_PROJECT: &str = "version: '3.8'
+x-common: &common {image: 'IMAGE', stop_signal: KILL}
+services:
+  seed:
+    <<: *common
+    command: sh -c 'nc -l -p 80 >/tmp/got; exec sleep 1000'
+    healthcheck: {test: test -s /tmp/got, interval: 200ms, retries: 1000}
+  init:
+    <<: *common
+    command: sh -c 'until nc seed 80 </seed.txt; do sleep 1; done; exec sleep 1000'
+    volumes: ['./seed.txt:/seed.txt:ro']
+    depends_on: [seed]
+  db:
+    image: 'db:1'
+    stop_signal: KILL
+    command: sh -c 'echo $$PW >/data/pw; sleep 3; exec httpd -f -h /data'
+    environment: {PW: 'secret://pw'}
+    volumes: ['data:/data']
+  worker:
+    <<: *common
+    command: sh -c 'wget -qO- http://db/pw | grep -x $$PW && exec sleep 1000'
+    environment: {PW: 'secret://pw'}
+    restart: always
+volumes: {data: {}}
+";
+
+#[test]
+fn a_project_with_a_version_starts_and_its_database_gets_a_new_password_first() {
+    let cluster = Cluster::standard()
+        .start(env!("CARGO_BIN_EXE_skep"))
+        .unwrap();
+    database::import(&cluster).unwrap();
+    let manager = &cluster.hosts[0];
+    docker(manager, &format!("create --name base {IMAGE}"));
+    docker(manager, "commit base db:1");
+    let write = |name: &str, text: &str| {
+        let path = cluster.dir().join(name);
+        fs::write(&path, text).unwrap();
+        path.display().to_string()
+    };
+    write("seed.txt", "row\n");
+    skep(manager, &format!("secret create pw {}", write("pw", "old")));
+    let file = write("compose.yml", &OLD_PROJECT.replace("IMAGE", IMAGE));
+    skep(
+        manager,
+        &format!("stack deploy --detach=false -c {file} old"),
+    );
+    skep(manager, &format!("secret update pw {}", write("pw", "new")));
+    assert!(skep(manager, "service logs --raw old_worker").contains("new"));
+}
+
+#[test]
+fn a_renamed_or_redeployed_service_starts_when_its_predecessor_has_stopped() {
+    let cluster = Cluster::standard()
+        .start(env!("CARGO_BIN_EXE_skep"))
+        .unwrap();
+    database::import(&cluster).unwrap();
+    let (manager, file) = (&cluster.hosts[0], cluster.dir().join("compose.yml"));
+    let script = "trap 'sleep 3; echo stop >>/data/log; exit' INT; echo start >>/data/log; sleep 1000 & wait";
+    let deploy = |name: &str| {
+        let service = format!(
+            r#"image: '{IMAGE}', command: [sh, -c, "{script}"], volumes: ['data:/data'], deploy: {{update_config: {{monitor: 1s}}}}"#
+        );
+        let text = format!("services: {{{name}: {{{service}}}}}\nvolumes: {{data: {{}}}}");
+        fs::write(&file, text).unwrap();
+        let line = format!(
+            "stack deploy --prune --detach=false -c {} s",
+            file.display()
+        );
+        skep(manager, &line);
+    };
+    deploy("db");
+    deploy("pg");
+    skep(manager, "service rm s_pg");
+    deploy("pg");
+    let log = skep(manager, "service exec s_pg cat /data/log");
+    assert_eq!(log.replace('\n', " "), "start stop start stop start");
 }

@@ -14,6 +14,8 @@ use crate::error::CliError;
 
 const DOTENV_WARNING: &str = "WARNING: .env has values for this stack, and Docker's format ignores it. --dialect compose reads it.";
 const COMPOSE: &str = "compose";
+const RESTART_SETTING: &str = "restart condition";
+const CREATE_SETTING: &str = "create_host_path";
 const DOCKER: Dialect = Dialect::Docker { exact: true };
 
 /// By a name such as `variable PW of shop_db`. Empty values are left out.
@@ -71,6 +73,10 @@ pub(super) fn load(
             refuse_fallback(name, loaded.fallback_reason.as_deref())?;
             infer(project, name, (loaded, stack), running).map(|it| (it.0, Ok(it.1)))?
         }
+        (loaded, Ok(stack)) if loaded.dialect == (Dialect::Docker { exact: false }) => {
+            let (loaded, stack) = choose_for_new_stack(project, name, (loaded, stack));
+            (loaded, Ok(stack))
+        }
         new => new,
     };
     // A removed stack shows no dialect, and its volumes or passwords may have come from that file.
@@ -78,6 +84,42 @@ pub(super) fn load(
         loaded.warnings.push(DOTENV_WARNING.to_owned());
     }
     Ok((loaded, stack))
+}
+
+/// Older Compose projects have a `version`, and need their files and lasting volumes like newer ones. But a removed stack
+/// may have left a database, so no variable, image or command may get another value than in Docker's format.
+fn choose_for_new_stack(
+    project: &Project<'_>,
+    name: &str,
+    (mut loaded, stack): (StackFile, Stack),
+) -> (StackFile, Stack) {
+    let compose = || {
+        let key = project.compose_only_key()?;
+        let other = project
+            .load_in(Dialect::Compose)
+            .ok()
+            .filter(|it| it.defect.is_none())?;
+        Some((key, convert(&other, name).ok()?, other))
+    };
+    let Some((key, other_stack, mut other)) = compose() else {
+        return (loaded, stack);
+    };
+    let (own, theirs) = (settings(&stack.services), settings(&other_stack.services));
+    let is_value = |it: &str| !it.starts_with(RESTART_SETTING) && !it.starts_with(CREATE_SETTING);
+    let mut changed = own
+        .iter()
+        .filter(|it| is_value(it.0) && theirs.get(it.0) != Some(it.1));
+    if let Some((setting, _)) = changed.next() {
+        loaded.warnings.push(format!(
+            "WARNING: using Docker's format, because the Compose Specification gives the {setting} another value. \
+             For a Compose project, add --dialect compose."
+        ));
+        return (loaded, stack);
+    }
+    other.warnings.push(format!(
+        "Using the Compose Specification, because the file has `{key}` and no settings for a swarm. --dialect docker changes that."
+    ));
+    (other, other_stack)
 }
 
 /// For a running stack without the label: one new key must not change how the whole file is read.
@@ -177,7 +219,7 @@ fn settings<'a>(specs: impl IntoIterator<Item = &'a Value>) -> Settings {
         };
         let task = &spec["TaskTemplate"];
         let container = &task["ContainerSpec"];
-        add("restart condition", &task["RestartPolicy"]["Condition"]);
+        add(RESTART_SETTING, &task["RestartPolicy"]["Condition"]);
         add("command", &container["Args"]);
         // Labels have the image as the file names it, and settings such as `privileged`.
         for (kind, labels) in [
@@ -199,7 +241,7 @@ fn settings<'a>(specs: impl IntoIterator<Item = &'a Value>) -> Settings {
             add(&format!("mount {target}"), &mount["Type"]);
             if mount["Type"] == "bind" {
                 add(
-                    &format!("create_host_path of mount {target}"),
+                    &format!("{CREATE_SETTING} of mount {target}"),
                     &creates.into(),
                 );
             }
@@ -223,6 +265,32 @@ mod tests {
         ];
         let found = ["a", "b", "new"].map(|it| is_compose(&running, &[it.to_owned()]));
         assert_eq!(found, [true, false, true]);
+    }
+
+    #[test]
+    fn a_new_stack_with_a_version_is_a_compose_project_if_that_changes_no_value() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("compose.yml");
+        std::fs::write(dir.path().join("a.env"), "PW=pa$word9").unwrap();
+        for (keys, is_compose) in [
+            ("restart: 'no', volumes: ['./a:/a']", true),
+            (
+                "links: [], deploy: {restart_policy: {condition: none}}",
+                true,
+            ),
+            ("volumes: ['./a:/a']", false),
+            ("restart: always, deploy: {replicas: 2}", false),
+            ("restart: always, env_file: a.env", false),
+        ] {
+            let text = format!("version: '3.8'\nservices: {{a: {{image: x, {keys}}}}}");
+            std::fs::write(&file, text).unwrap();
+            let options = crate::compose::LoadOptions {
+                files: vec![file.display().to_string()],
+                ..Default::default()
+            };
+            let (loaded, _) = load(&Project::read(&options).unwrap(), "s", &[]).unwrap();
+            assert_eq!(loaded.dialect == Dialect::Compose, is_compose, "{keys}");
+        }
     }
 
     #[test]

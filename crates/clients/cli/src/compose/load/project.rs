@@ -12,6 +12,7 @@ use crate::compose::source::{Source, parse, read};
 use crate::error::CliError;
 
 const DOCKER: Dialect = Dialect::Docker { exact: true };
+const COMPOSE_ONLY_KEYS: [&str; 4] = ["restart", "depends_on", "container_name", "links"];
 
 type Attempt<T> = Result<(StackFile, Result<T, CliError>), CliError>;
 
@@ -91,6 +92,24 @@ impl<'a> Project<'a> {
 
     pub(crate) fn load_in(&self, dialect: Dialect) -> Result<StackFile, CliError> {
         self.load_as(dialect, self.options)
+    }
+
+    /// A key that only Compose applies, if the files have no setting that only a swarm applies.
+    pub(crate) fn compose_only_key(&self) -> Option<&'static str> {
+        let sections = self
+            .sources
+            .iter()
+            .filter_map(|it| it.file["services"].as_object());
+        let services = Vec::from_iter(sections.flat_map(|it| it.values()));
+        let deploy = services.iter().filter_map(|it| it["deploy"].as_object());
+        let is_for_swarm = deploy
+            .flatten()
+            .any(|(key, _)| key != "resources" && key != "restart_policy");
+        let is_used = |key: &&str| services.iter().any(|it| it.get(*key).is_some());
+        COMPOSE_ONLY_KEYS
+            .into_iter()
+            .find(is_used)
+            .filter(|_| !is_for_swarm)
     }
 
     /// Whether there is a `.env` that the Compose Specification would take values from.

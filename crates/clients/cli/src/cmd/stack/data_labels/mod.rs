@@ -119,7 +119,8 @@ fn list_sources(stack: &mut Stack, volumes: &Volumes) -> Vec<String> {
 /// For each service, its local volumes, and the paths that it uses and some service writes to.
 fn used_sources(stack: &Stack, volumes: &Volumes) -> Vec<Sources> {
     let all = stack.services.iter().filter(|it| !is_exempt(it));
-    let data: BTreeSet<&str> = all
+    let mut data: BTreeSet<&str> = all
+        .clone()
         .flat_map(|spec| mounts(spec).map(move |it| (spec, it)))
         .filter(|(_, it)| storage(it, volumes) == Storage::Local)
         .filter_map(|(spec, it)| {
@@ -132,6 +133,13 @@ fn used_sources(stack: &Stack, volumes: &Volumes) -> Vec<Sources> {
         // A template gives each task its own source.
         .filter(|it| !it.contains("{{"))
         .collect();
+    // A backup service may mount only their parent, read-only.
+    let parents = all.flat_map(mounts).map(|it| text(it, "/Source"));
+    let has_data = |parent: &&str| {
+        is_data_path(parent) && data.iter().any(|it| Path::new(it).starts_with(parent))
+    };
+    let parents = Vec::from_iter(parents.filter(has_data));
+    data.extend(parents);
     let of_service = |spec: &Value| {
         mounts(spec)
             .filter(|_| !is_exempt(spec))

@@ -40,6 +40,12 @@ fn check(services: &[(&str, &str)], expected: &[&str], warnings: usize) {
 fn project_paths_and_shared_volumes_are_listed() {
     check(&[("./a:/a ./b:/b:ro /srv:/c vv:/v", "")], &["./a"], 0);
     check(&[("./a:/a", ""), ("./a/b:/a:ro", "")], &["./a"; 2], 0);
+    let backup = [
+        ("./a/b:/b", ""),
+        ("./a:/a:ro /:/host:ro", ""),
+        ("./c:/c", ""),
+    ];
+    check(&backup, &["./a ./a/b", "./a", "./c"], 0);
     check(&[("nfs:/a /srv:/b ./c:/c:ro", ""); 2], &[""; 2], 0);
     let chain = [("vv:/v ./a:/a", ""), ("ww:/w", ""), ("vv:/v ww:/w", "")];
     check(&chain, &["./a s_vv s_ww", "s_vv s_ww", "s_vv s_ww"], 0);
