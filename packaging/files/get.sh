@@ -25,15 +25,17 @@ install_server() {
     [ "$(id -u)" = 0 ] || fail "only root can install the package: use sudo, or --client"
     if has apt-get; then
         set -- "skep_${version}_$debian.deb" ${1:+"skep-docker_${version}_all.deb"}
-        installer='apt-get install -y'
+        # A new server has old package lists, and may still be installing its updates.
+        apt-get update </dev/null || true
+        installer='apt-get install -y -o DPkg::Lock::Timeout=300'
     elif has dnf || has zypper; then
+        installer="zypper install -y --allow-unsigned-rpm ${1:+--force-resolution}"
+        ! has dnf || installer="dnf install -y ${1:+--allowerasing}"
         set -- "skep-$version-1.$machine.rpm" ${1:+"skep-docker-$version-1.noarch.rpm"}
-        installer='zypper install -y --allow-unsigned-rpm'
-        ! has dnf || installer='dnf install -y --allowerasing'
     else
         get "skep-$version-$machine.tar.gz"
         tar -xzf "skep-$version-$machine.tar.gz"
-        "./skep-$version-$machine/install.sh" "$@"
+        sh "./skep-$version-$machine/install.sh" "$@"
         return
     fi
     for file; do

@@ -1,12 +1,11 @@
 //! `cargo xtask release`: writes the files that a publisher uploads. `docs/internals/releasing.md` lists them.
 
 use std::fs;
-use std::process::Command;
 
 use anyhow::{Context as _, Result, bail};
 
 use crate::arm;
-use crate::command::{output, run as run_command};
+use crate::command::run as run_command;
 use crate::package::{Build, packaging, target_folder};
 
 const USAGE: &str =
@@ -41,7 +40,7 @@ pub fn run(args: &[String]) -> Result<()> {
         |step: &str| run_command(packaging(&folder).args([step, "--url", url, "--key", key]));
     // First, because it checks the address and the key.
     release("--begin-release")?;
-    let public_key = output(Command::new("ssh-keygen").args(["-y", "-f", key]))?;
+    let public_key = fs::read_to_string(folder.join("release-key.pub"))?;
     let env = [
         ("SKEP_RELEASE_URL", url),
         ("SKEP_RELEASE_KEY", public_key.trim()),

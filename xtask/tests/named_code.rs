@@ -17,7 +17,7 @@ const MIN_LETTERS: usize = 4;
 fn what_pages_quote_is_in_the_sources() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     let mut known = BTreeSet::from(FOREIGN.map(str::to_owned));
-    for folder in ["crates", "tests", "xtask", "packaging"] {
+    for folder in [".github", "crates", "tests", "xtask", "packaging"] {
         for file in files(&root.join(folder)) {
             known.extend(words(&file.to_string_lossy()));
             // Some files are binary.

@@ -25,7 +25,7 @@ pub struct Release {
     pub folder: PathBuf,
     /// Where the folder's files will be served.
     pub url: String,
-    /// The publisher's private SSH key.
+    /// The publisher's SSH key. With the public one, a `.pub` file, the checksums are not signed.
     pub key: PathBuf,
 }
 
@@ -56,6 +56,12 @@ impl Release {
         }
         lines.sort_by(|a, b| a[64..].cmp(&b[64..]));
         self.write(CHECKSUMS, lines.concat().as_bytes())?;
+        if self.has_public_key() {
+            eprintln!(
+                "NOT SIGNED: run `ssh-keygen -Y sign -n {NAMESPACE} -f PRIVATE_KEY {CHECKSUMS}`"
+            );
+            return Ok(());
+        }
         let input = fs::File::open(self.folder.join(CHECKSUMS))?;
         let signature = ssh_keygen(&["-Y", "sign", "-n", NAMESPACE], &self.key, input.into())?;
         self.write(&format!("{CHECKSUMS}.sig"), signature.as_bytes())
@@ -69,7 +75,11 @@ impl Release {
                 && url.chars().all(is_plain),
             "invalid address {url:?}: must be the HTTP or HTTPS address of a folder"
         );
-        let public_key = ssh_keygen(&["-y"], &self.key, Stdio::inherit())?;
+        let public_key = match self.has_public_key() {
+            true => ssh_keygen(&["-l"], &self.key, Stdio::null())
+                .and_then(|_| Ok(fs::read_to_string(&self.key)?))?,
+            false => ssh_keygen(&["-y"], &self.key, Stdio::inherit())?,
+        };
         // Without its comment, which is any text.
         let public_key = Vec::from_iter(public_key.split_whitespace().take(2)).join(" ");
         let installer = script("get.sh")?
@@ -77,7 +87,12 @@ impl Release {
             .replace("@KEY@", &public_key)
             .replace("@URL@", url);
         fs::create_dir_all(&self.folder)?;
+        self.write("release-key.pub", format!("{public_key}\n").as_bytes())?;
         self.write("install.sh", installer.as_bytes())
+    }
+
+    fn has_public_key(&self) -> bool {
+        self.key.extension().is_some_and(|it| it == "pub")
     }
 
     fn write(&self, name: &str, content: &[u8]) -> Result<()> {

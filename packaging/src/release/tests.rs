@@ -43,7 +43,7 @@ fn publish() -> (TempDir, Release) {
     let dir = tempfile::tempdir().unwrap();
     let setup = r#"mkdir tools; for key in key other; do ssh-keygen -q -t ed25519 -N '' -C "it's a key" -f $key; done
         printf '#!/bin/sh\n[ $1 = -s ] && echo Linux || echo x86_64' >tools/uname
-        printf '#!/bin/sh\nshift 2; cat "$@"' >tools/apt-get
+        printf '#!/bin/sh\n[ $1 = update ] || { shift 4; cat "$@"; }' >tools/apt-get
         printf '#!/bin/sh\necho 0' >tools/id; chmod +x tools/*"#;
     sh(&dir, setup).unwrap();
     let folder = dir.path().join("files");
@@ -105,6 +105,22 @@ fn the_script_installs_nothing_that_the_publisher_has_not_signed() {
     assert_refused("do not have the publisher's signature");
     sh(&dir, "rm files/SHA256SUMS.sig").unwrap();
     assert_refused("cannot download");
+}
+
+#[test]
+fn a_release_can_be_built_without_the_private_key_and_signed_later() {
+    let (dir, mut release) = publish();
+    sh(&dir, "rm files/SHA256SUMS* files/install.sh").unwrap();
+    release.key.set_extension("pub");
+    release.write_installer().unwrap();
+    release.sign().unwrap();
+    assert!(install(&dir, "").is_err());
+    sh(
+        &dir,
+        "ssh-keygen -Y sign -n skep-release -f key files/SHA256SUMS",
+    )
+    .unwrap();
+    install(&dir, "").unwrap();
 }
 
 #[test]

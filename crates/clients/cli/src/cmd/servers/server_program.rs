@@ -59,10 +59,10 @@ impl ServerProgram {
         if !["x86_64", "aarch64"].contains(&machine) {
             return Err(server.error(&format!("skep does not run on {machine:?}")));
         }
-        // `cargo xtask release` sets them for the build. A mirror needs only the first.
-        let setting = |name, built: Option<&str>| env(name).or(built.map(str::to_owned));
-        let url = setting("SKEP_RELEASE_URL", option_env!("SKEP_RELEASE_URL"));
-        let key = setting("SKEP_RELEASE_KEY", option_env!("SKEP_RELEASE_KEY"));
+        // `cargo xtask release` sets them for the build. A mirror can replace only the address.
+        let url = env("SKEP_RELEASE_URL").or(option_env!("SKEP_RELEASE_URL").map(str::to_owned));
+        let key = option_env!("SKEP_RELEASE_KEY").map(str::to_owned);
+        let key = key.or_else(|| env("SKEP_RELEASE_KEY"));
         let Some((url, key)) = url.zip(key) else {
             return Err(server.error(&format!(
                 "this program does not run there, and is not from a release. Name a skep for Linux on {machine} with --program, \
