@@ -235,22 +235,6 @@ fn damaged_records_are_named_and_their_containers_can_be_removed() {
 }
 
 #[test]
-fn a_container_with_an_unreadable_record_keeps_volumes_until_it_is_removed() {
-    let mut lab = one_host();
-    let host = &mut lab.hosts[0];
-    let id = run(host, "db", json!({"Binds": ["rows:/data"]}));
-    host.kill();
-    let record = format!("containers/{id}/container.json");
-    fs::write(host.data_root().join(record), "{").unwrap();
-    host.start().unwrap();
-    host.docker(&["volume", "prune", "--all", "--force"]).ok();
-    let refusal = host.docker(&["volume", "rm", "rows"]).refused();
-    assert!(refusal.contains(&id), "{refusal}");
-    host.docker(&["rm", "--force", &id]).ok();
-    host.docker(&["volume", "rm", "rows"]).ok();
-}
-
-#[test]
 fn damaged_images_networks_and_volumes_do_not_keep_the_daemon_down() {
     let mut lab = one_host();
     let host = &lab.hosts[0];

@@ -18,6 +18,7 @@ mod removal;
 mod silence;
 mod storm;
 mod tls;
+mod unknown_volumes;
 
 use serde_json::{Value, json};
 use skep_testkit::{Host, Lab, LabSpec, images};
