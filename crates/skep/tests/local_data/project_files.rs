@@ -16,7 +16,7 @@ services:
     command: /scripts/run
     stop_signal: TERM
     environment: ['TEXT={{ title }}']
-    volumes: ['./scripts:/scripts:ro', './state:/state', /anonymous]
+    volumes: ['./scripts:/scripts:ro', './state:/state', './conf:/conf', /anonymous]
   db:
     image: IMAGE
     command: sleep 10000
@@ -38,6 +38,7 @@ fn project_files_roll_out_and_written_data_stays() {
     fs::create_dir_all(project.join("scripts")).unwrap();
     fs::write(&file, FILE.replace("IMAGE", IMAGE)).unwrap();
     fs::write(project.join("db.conf"), "text").unwrap();
+    fs::write(project.join("conf"), "good").unwrap();
     let deploy = |revision: u32, state: &str| {
         let text = format!(
             "#!/bin/sh\ntrap 'exit 0' TERM\nprintf {revision} >>/state\nprintf {revision} >>/anonymous/log\nsleep 10000 &\nwait\n"
@@ -73,7 +74,8 @@ fn project_files_roll_out_and_written_data_stays() {
     deploy(2, "replaced");
     assert_eq!(await_app("12 12 {{ title }}").1, id);
 
-    // A hook that fails has the new script, and the running task keeps its own.
+    // A hook that fails has the new files, and the running task keeps its own.
+    fs::write(project.join("conf"), "bad").unwrap();
     fs::write(&script, "#!/bin/sh\nexit 1\n").unwrap();
     let hook = "    deploy: {labels: {skep.pre-deploy: /scripts/run}}\n  db:";
     fs::write(&file, FILE.replace("IMAGE", IMAGE).replace("  db:", hook)).unwrap();
@@ -81,8 +83,11 @@ fn project_files_roll_out_and_written_data_stays() {
     manager
         .skep(&["stack", "deploy", "--atomic", "-c", &path, "shop"])
         .refused();
-    let kept = docker(host, &format!("exec {id} cat /scripts/run"));
-    assert!(kept.contains("printf 2"), "{kept}");
+    let kept = docker(host, &format!("exec {id} cat /scripts/run /conf"));
+    assert!(
+        kept.contains("printf 2") && kept.ends_with("good"),
+        "{kept}"
+    );
 
     let other = cluster
         .hosts

@@ -67,6 +67,7 @@ struct Host {
     volumes: NodeVolumes,
     volume_tasks: Arc<VolumeTasks>,
     removed_writers: RemovedWriters,
+    file_users: project_files::Users,
     /// Tasks with a controller, and the overlay networks that each uses.
     live: Mutex<BTreeMap<String, BTreeSet<String>>>,
     /// See [`Executor::set_busy_tasks`].
@@ -90,6 +91,7 @@ impl EngineExecutor {
             volumes: NodeVolumes::open(root, sockets, plugins, volume_tasks.clone()),
             volume_tasks,
             removed_writers: RemovedWriters::default(),
+            file_users: project_files::Users::default(),
             engine,
             puller: Puller::new(images, config.prefer_local_images),
             extras: config.extras,

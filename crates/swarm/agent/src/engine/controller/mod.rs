@@ -1,6 +1,7 @@
 //! Controls one task's container. The container's name is derived from the task, so that after a
 //! crash each phase finds the results of the ones before.
 
+mod creation;
 mod logs;
 mod outcome;
 mod ports;
@@ -30,7 +31,7 @@ use tracing::{Instrument, debug, warn};
 use self::outcome::{exit, has_ended};
 use self::ports::published;
 use super::Host;
-use super::container::{container, container_spec, is_started_by_client};
+use super::container::{container_spec, is_started_by_client};
 use super::files::files;
 use super::project_files::{self, Scope};
 use super::replicated::volume_wait;
@@ -125,34 +126,6 @@ impl EngineController {
             self.host.outlive_volumes(&self.task().id).await;
         }
     }
-
-    async fn create(&self, task: &Task) -> Result<(), TaskError> {
-        let Some(spec) = container_spec(task) else {
-            return Err(TaskError::Fatal("unsupported runtime".to_owned()));
-        };
-        let node = self.host.engine.describe_host();
-        let files = files(task, spec, &node, &self.dependencies)?;
-        self.host
-            .await_replicated(task, false, &self.waits_for)
-            .await?;
-        project_files::copy(&self.host, task, &self.dependencies, Scope::Missing).await?;
-        let (mut spec, devices) = self.host.with_volumes(task, spec).await?;
-        project_files::mount_private_copies(&self.host, &task.id, &mut spec);
-        let mut request = container(task, &spec, &node, files, &self.host.extras)?;
-        if !devices.is_empty() {
-            let known = request.host_config.devices.get_or_insert_default();
-            known.extend(devices);
-        }
-        self.host
-            .provide_driver_folders(task, &spec, &mut request)?;
-        let engine = self.host.engine.clone();
-        match run_to_end(async move { engine.create_container(request).await }).await {
-            Ok(_) => Ok(()),
-            // The name belongs to this task, so an earlier attempt created the container.
-            Err(e) if e.kind() == ErrorKind::Conflict && self.watch().is_ok() => Ok(()),
-            Err(e) => Err(volume_wait(&e).unwrap_or_else(|| fatal(e))),
-        }
-    }
 }
 
 fn fatal(error: EngineError) -> TaskError {
@@ -226,6 +199,7 @@ impl Controller for EngineController {
             self.host.mounted_volumes(&task).await?;
             let writers = &self.host.removed_writers;
             writers.have_stopped(&self.host.engine, &task).await?;
+            self.host.file_users.note(&task, true);
             let warning =
                 project_files::copy(&self.host, &task, &self.dependencies, Scope::All).await?;
             *self.warning.lock() = warning;
@@ -284,6 +258,7 @@ impl Controller for EngineController {
         if let Err(error) = self.host.use_networks(&self.task()).await {
             warn!(%error, container.name = %self.name, "restoring the network of a running task failed");
         }
+        self.host.file_users.note(&self.task(), false);
         let starts = status.borrow().starts;
         let decided = |s: &EngineStatus| {
             has_ended(s) || s.health == HealthState::Unhealthy || s.starts != starts
@@ -300,7 +275,10 @@ impl Controller for EngineController {
         };
         if has_ended(&seen) {
             self.host.forget_sockets(&self.task().id);
-            exit(&seen)?;
+            if let Err(error) = exit(&seen) {
+                project_files::restore_after(&self.host, &self.task(), &self.dependencies).await;
+                return Err(error);
+            }
             // A server also exits with 0 when its host shuts down, and has to be restarted.
             let was_down = self.is_inherited && has_ended(&now);
             let task = self.task();
@@ -321,6 +299,7 @@ impl Controller for EngineController {
         self.outlive_volumes().await;
         self.host.engine.retire(&self.name);
         let stopped = log_phase("stop", self.stop()).await;
+        project_files::restore_after(&self.host, &self.task(), &self.dependencies).await;
         self.host.forget_sockets(&self.task().id);
         stopped
     }
@@ -343,6 +322,7 @@ impl Controller for EngineController {
         // A container that is still there may run, and then its volumes stay mounted.
         if removed.is_ok() {
             self.host.forget_volumes(&self.task().id);
+            self.host.file_users.forget(&self.task());
             self.host.removed_writers.forget(&self.task(), &self.name);
         }
         removed.and(stopped)

@@ -4,6 +4,7 @@
 //! another stack cannot change the files of running tasks.
 
 mod copier;
+mod users;
 
 use std::fs::DirBuilder;
 use std::io::ErrorKind;
@@ -19,6 +20,7 @@ use skep_objects::swarmkit::{ContainerSpec, Task, mount};
 use tracing::warn;
 
 use self::copier::Copier;
+pub(super) use self::users::{Users, restore_after};
 use super::Host;
 use super::container::container_spec;
 use super::files::missing;
