@@ -55,7 +55,7 @@ fn an_update_keeps_image_volumes_and_the_node_of_a_loopback_port() {
     assert!(tasks.contains("127.0.0.1:8080->80/tcp"), "{tasks}");
 }
 
-/// `seed` becomes healthy only when `init` has reached it. `worker` fails if it starts before `db` listens.
+/// `seed` becomes healthy only when `init` has reached it. `worker` and `app` fail if they start before `db` listens.
 const OLD_PROJECT: &str = "version: '3.8'
 x-common: &common {image: 'IMAGE', stop_signal: KILL}
 services:
@@ -79,7 +79,13 @@ services:
     command: sh -c 'wget -qO- http://db/pw | grep -x $$PW && exec sleep 1000'
     environment: {PW: 'secret://pw'}
     restart: always
-volumes: {data: {}}
+  app:
+    image: 'app:1'
+    stop_signal: KILL
+    command: sh -c 'wget -qO- http://db/pw && exec sleep 1000'
+    environment: {PW: 'secret://pw'}
+    volumes: ['uploads:/uploads']
+volumes: {data: {}, uploads: {}}
 ";
 
 #[test]
@@ -90,7 +96,9 @@ fn a_project_with_a_version_starts_and_its_database_gets_a_new_password_first() 
     database::import(&cluster).unwrap();
     let manager = &cluster.hosts[0];
     docker(manager, &format!("create --name base {IMAGE}"));
-    docker(manager, "commit base db:1");
+    for name in ["db", "app"] {
+        docker(manager, &format!("commit -m {name} base {name}:1"));
+    }
     let write = |name: &str, text: &str| {
         let path = cluster.dir().join(name);
         fs::write(&path, text).unwrap();

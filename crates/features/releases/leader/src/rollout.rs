@@ -201,13 +201,14 @@ impl Rollout<'_> {
             .all(|it| it.stage >= Stage::Waiting);
         let may_start = |step: &Step| have_hooks_passed || step.precedes_hooks;
         let is_awaited = |it: &Step| it.goes_first && it.stage < Stage::Ready && may_start(it);
-        let has_awaited = self.progress.steps.iter().any(is_awaited);
+        // One at a time, because one of them may be a client of another.
+        let awaited = self.progress.steps.iter().position(is_awaited);
         let mut due = Vec::new();
         for (index, step) in self.progress.steps.clone().into_iter().enumerate() {
             let is_next = step.stage == Stage::NeedsHook
                 || step.stage == Stage::Waiting
                     && may_start(&step)
-                    && (step.goes_first || !has_awaited);
+                    && awaited.is_none_or(|it| it == index);
             if is_next && self.are_dependencies_met(&step, now) {
                 due.push((index, step));
             }
