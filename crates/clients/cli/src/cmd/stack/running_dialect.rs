@@ -13,6 +13,8 @@ use crate::compose::{Dialect, Project, Stack, StackFile, convert};
 use crate::error::CliError;
 
 const DOTENV_WARNING: &str = "WARNING: .env has values for this stack, and Docker's format ignores it. --dialect compose reads it.";
+const DOCKER_LIMITS: &str = "This file is read in Docker's format, which copies no mounted files to the nodes, and empties \
+    an image's VOLUME at each update unless `volumes` names it. For a Compose project, add --dialect compose.";
 const COMPOSE: &str = "compose";
 const RESTART_SETTING: &str = "restart condition";
 const CREATE_SETTING: &str = "create_host_path";
@@ -93,15 +95,18 @@ fn choose_for_new_stack(
     name: &str,
     (mut loaded, stack): (StackFile, Stack),
 ) -> (StackFile, Stack) {
-    let compose = || {
-        let key = project.compose_only_key()?;
-        let other = project
-            .load_in(Dialect::Compose)
-            .ok()
-            .filter(|it| it.defect.is_none())?;
-        Some((key, convert(&other, name).ok()?, other))
+    let compose = project
+        .load_in(Dialect::Compose)
+        .ok()
+        .filter(|it| it.defect.is_none());
+    let Some((Ok(other_stack), mut other)) = compose.map(|it| (convert(&it, name), it)) else {
+        return (loaded, stack);
     };
-    let Some((key, other_stack, mut other)) = compose() else {
+    let key = project.compose_only_key();
+    let Some(key) = key.filter(|_| !project.is_for_swarm()) else {
+        if key.is_some() || !other_stack.project_paths.is_empty() {
+            loaded.warnings.push(format!("WARNING: {DOCKER_LIMITS}"));
+        }
         return (loaded, stack);
     };
     let (own, theirs) = (settings(&stack.services), settings(&other_stack.services));
@@ -111,8 +116,7 @@ fn choose_for_new_stack(
         .filter(|it| is_value(it.0) && theirs.get(it.0) != Some(it.1));
     if let Some((setting, _)) = changed.next() {
         loaded.warnings.push(format!(
-            "WARNING: using Docker's format, because the Compose Specification gives the {setting} another value. \
-             For a Compose project, add --dialect compose."
+            "WARNING: the Compose Specification would give the {setting} another value. {DOCKER_LIMITS}"
         ));
         return (loaded, stack);
     }
@@ -290,6 +294,8 @@ mod tests {
             };
             let (loaded, _) = load(&Project::read(&options).unwrap(), "s", &[]).unwrap();
             assert_eq!(loaded.dialect == Dialect::Compose, is_compose, "{keys}");
+            let warns = loaded.warnings.iter().any(|it| it.contains(DOCKER_LIMITS));
+            assert_eq!(warns, !is_compose, "{keys}");
         }
     }
 

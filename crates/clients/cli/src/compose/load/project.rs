@@ -94,22 +94,26 @@ impl<'a> Project<'a> {
         self.load_as(dialect, self.options)
     }
 
-    /// A key that only Compose applies, if the files have no setting that only a swarm applies.
+    /// A key of the files that only Compose applies.
     pub(crate) fn compose_only_key(&self) -> Option<&'static str> {
+        let is_used = |key: &&str| self.services().any(|it| it.get(*key).is_some());
+        COMPOSE_ONLY_KEYS.into_iter().find(is_used)
+    }
+
+    /// Whether the files have a setting in `deploy` that is usual only for a swarm.
+    pub(crate) fn is_for_swarm(&self) -> bool {
+        let deploy = self.services().filter_map(|it| it["deploy"].as_object());
+        deploy
+            .flatten()
+            .any(|(key, _)| key != "resources" && key != "restart_policy")
+    }
+
+    fn services(&self) -> impl Iterator<Item = &Value> {
         let sections = self
             .sources
             .iter()
             .filter_map(|it| it.file["services"].as_object());
-        let services = Vec::from_iter(sections.flat_map(|it| it.values()));
-        let deploy = services.iter().filter_map(|it| it["deploy"].as_object());
-        let is_for_swarm = deploy
-            .flatten()
-            .any(|(key, _)| key != "resources" && key != "restart_policy");
-        let is_used = |key: &&str| services.iter().any(|it| it.get(*key).is_some());
-        COMPOSE_ONLY_KEYS
-            .into_iter()
-            .find(is_used)
-            .filter(|_| !is_for_swarm)
+        sections.flat_map(|it| it.values())
     }
 
     /// Whether there is a `.env` that the Compose Specification would take values from.
