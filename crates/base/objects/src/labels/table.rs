@@ -220,7 +220,7 @@ table! {
         DASHBOARD_VARIABLES_LABEL = "skep.dashboard.variables", [Config], any, "", "",
             "The stack whose variables the config holds";
         DIALECT_LABEL = "skep.stack.dialect", [Service], any, "", "",
-            "`compose` if the service was deployed by the Compose Specification. Its stack keeps that dialect";
+            "`compose` for the Compose Specification, or `compose-v3` for a Compose project in Docker's format. The stack keeps that dialect";
         DASHBOARD_STOPPED_LABEL = "skep.dashboard.stopped", [Service], any, "", "",
             "What the dashboard restores when a stopped stack is started";
         SET_ASIDE_LABEL = "skep.set-aside", [Volume], any, "", "",

@@ -157,7 +157,7 @@ fn long_volume(volume: &Value, dir: &Path, dialect: Dialect) -> Result<Value, Cl
                 "bind mount {source}: a stack deployed from the dashboard has no base directory: use an absolute path"
             )));
         }
-        if dialect == Dialect::Compose {
+        if dialect != (Dialect::Docker { exact: true }) {
             long[IS_PROJECT_PATH] = (!is_absolute(&source) && !source.starts_with('~')).into();
         }
         long["source"] = absolute(&source, dir).into();

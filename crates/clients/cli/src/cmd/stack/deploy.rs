@@ -14,7 +14,7 @@ use super::remove::list;
 use super::services::{Deployment, ImageResolution};
 use super::{
     checked_name, data_labels, digests, files, load_options, of_stack, prune, release,
-    running_dialect, volumes,
+    released_labels, running_dialect, volumes,
 };
 use crate::cmd::label_warnings;
 use crate::cmd::objects::text;
@@ -36,8 +36,12 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
     let project = Project::read(&options)?;
     // Its error is reported later, because Docker reports mistakes in the file first.
     let running = list(context, "/services", &of_stack(name)).await;
+    let labelled = match &running {
+        Ok(running) => released_labels::restore(context, name, running).await?,
+        Err(_) => Vec::new(),
+    };
     let (loaded, stack) = match (&running, options.dialect) {
-        (Ok(running), None) => running_dialect::load(&project, name, running)?,
+        (Ok(_), None) => running_dialect::load(&project, name, &labelled)?,
         _ => project.load_and(|loaded| convert(loaded, name))?,
     };
     let quiet = matches.flag("quiet");
@@ -61,8 +65,10 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
         Some(defect) => eprintln!("WARNING: {defect}"),
         None => {}
     }
-    if loaded.dialect == Dialect::Compose {
-        let warnings = add_compose_labels(context, name, &mut stack, &running).await?;
+    let is_project = running_dialect::is_project(loaded.dialect, &stack, &labelled);
+    if is_project {
+        let warnings =
+            add_compose_labels(context, name, loaded.dialect, &mut stack, &labelled).await?;
         warnings.iter().for_each(|it| eprintln!("{it}"));
     }
     for spec in &stack.services {
@@ -71,7 +77,7 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
     let deployed =
         check_and_deploy(context, matches, &stack, &loaded.builds, running, resolve).await;
     deployed.map_err(|mut error| {
-        if loaded.dialect != Dialect::Compose && error.message.contains("bind source path does not exist") {
+        if !is_project && error.message.contains("bind source path does not exist") {
             error.message += "\nDocker's format neither copies nor creates mounted paths. For a Compose project, \
                 remove the stack, and deploy it with --dialect compose.";
         }
@@ -147,16 +153,17 @@ pub(super) fn release_options(prune: bool, atomic: bool) -> Options {
     }
 }
 
-/// Adds the labels that only the Compose Specification gives to services. Returns warnings.
+/// Adds the labels that only the services of a Compose project get. Returns warnings.
 pub(super) async fn add_compose_labels(
     context: &Context,
     name: &str,
+    dialect: Dialect,
     stack: &mut Stack,
     running: &[Value],
 ) -> Result<Vec<String>, CliError> {
-    let mut warnings = super::compose_defaults::add(context, name, stack, running).await?;
+    let mut warnings = super::compose_defaults::add(context, name, dialect, stack, running).await?;
     warnings.extend(data_labels::add(context, stack, running).await?);
-    warnings.extend(running_dialect::record(name, stack, running));
+    warnings.extend(running_dialect::record(name, dialect, stack, running));
     Ok(warnings)
 }
 

@@ -16,6 +16,7 @@ mod logs;
 mod plan;
 mod prune;
 mod release;
+mod released_labels;
 mod remove;
 mod running_dialect;
 mod services;

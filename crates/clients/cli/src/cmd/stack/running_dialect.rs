@@ -1,6 +1,6 @@
 //! Keeps a deployment from changing a running stack's dialect, and with it passwords, tags and mounts.
 //!
-//! Services that were deployed by the Compose Specification have a label, which decides. Docker's CLI and earlier releases
+//! The services of a Compose project have a label, which decides. Docker's CLI and earlier releases
 //! record no dialect, so theirs is inferred from the settings in which the two differ.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,12 +13,15 @@ use crate::compose::{Dialect, Project, Stack, StackFile, convert};
 use crate::error::CliError;
 
 const DOTENV_WARNING: &str = "WARNING: .env has values for this stack, and Docker's format ignores it. --dialect compose reads it.";
-const DOCKER_LIMITS: &str = "This file is read in Docker's format, which copies no mounted files to the nodes, and empties \
-    an image's VOLUME at each update unless `volumes` names it. For a Compose project, add --dialect compose.";
-const COMPOSE: &str = "compose";
+const DOCKER_LIMITS: &str = "This file has settings for a swarm. So, as in Docker, no mounted files are copied to the nodes, and \
+    each update empties an image's VOLUME unless `volumes` names it. For a Compose project, add --dialect compose.";
+pub(super) const COMPOSE: &str = "compose";
+/// A Compose project whose file is read in Docker's format.
+const COMPOSE_V3: &str = "compose-v3";
 const RESTART_SETTING: &str = "restart condition";
 const CREATE_SETTING: &str = "create_host_path";
 const DOCKER: Dialect = Dialect::Docker { exact: true };
+const VERSION_3: Dialect = Dialect::Docker { exact: false };
 
 /// By a name such as `variable PW of shop_db`. Empty values are left out.
 type Settings = BTreeMap<String, Value>;
@@ -34,11 +37,26 @@ enum Decision {
 /// Whether the running stack has the label. `names` are the services of its file: others may be left from before a change
 /// of the dialect, so they count only if there is nothing else.
 pub(super) fn is_compose(running: &[Value], names: &[String]) -> bool {
+    has_label(running, names, COMPOSE)
+}
+
+/// Whether the stack is deployed as a Compose project: with its files, lasting volumes, and labels for local data.
+/// A running stack in Docker's format does not become one, because that would replace its tasks.
+pub(super) fn is_project(dialect: Dialect, stack: &Stack, running: &[Value]) -> bool {
+    match dialect {
+        Dialect::Compose => true,
+        VERSION_3 if running.is_empty() => stack.is_for_compose,
+        VERSION_3 => has_label(running, &service_names(stack), COMPOSE_V3),
+        DOCKER => false,
+    }
+}
+
+fn has_label(running: &[Value], names: &[String], value: &str) -> bool {
     let is_named = |it: &Value| names.iter().any(|name| it["Spec"]["Name"] == *name);
     let has_named = running.iter().any(is_named);
     running
         .iter()
-        .any(|it| it["Spec"]["Labels"][DIALECT_LABEL] == COMPOSE && (!has_named || is_named(it)))
+        .any(|it| it["Spec"]["Labels"][DIALECT_LABEL] == value && (!has_named || is_named(it)))
 }
 
 pub(super) fn service_names(stack: &Stack) -> Vec<String> {
@@ -49,12 +67,21 @@ pub(super) fn service_names(stack: &Stack) -> Vec<String> {
         .collect()
 }
 
-/// Labels the services of a Compose file. Returns a notice if the running stack has no label yet.
-pub(super) fn record(name: &str, stack: &mut Stack, running: &[Value]) -> Option<String> {
+/// Labels the services of a Compose project. Returns a notice if the running stack has no label yet.
+pub(super) fn record(
+    name: &str,
+    dialect: Dialect,
+    stack: &mut Stack,
+    running: &[Value],
+) -> Option<String> {
+    let value = match dialect {
+        Dialect::Compose => COMPOSE,
+        Dialect::Docker { .. } => COMPOSE_V3,
+    };
     for spec in &mut stack.services {
-        spec["Labels"][DIALECT_LABEL] = COMPOSE.into();
+        spec["Labels"][DIALECT_LABEL] = value.into();
     }
-    (!running.is_empty() && !is_compose(running, &service_names(stack))).then(|| {
+    (!running.is_empty() && !has_label(running, &service_names(stack), value)).then(|| {
         format!("This deployment records the Compose Specification as the dialect of stack {name}.")
     })
 }
@@ -65,17 +92,24 @@ pub(super) fn load(
     name: &str,
     running: &[Value],
 ) -> Result<(StackFile, Result<Stack, CliError>), CliError> {
-    if is_compose(running, &project.service_names(name)) {
+    let names = project.service_names(name);
+    if is_compose(running, &names) {
         let loaded = project.load_in(Dialect::Compose)?;
         let stack = convert(&loaded, name);
         return Ok((loaded, stack));
     }
     let (mut loaded, stack) = match project.load_and(|it| convert(it, name))? {
+        (first, _) if has_label(running, &names, COMPOSE_V3) => {
+            refuse_fallback(name, first.fallback_reason.as_deref())?;
+            let loaded = project.load_in(VERSION_3)?;
+            let stack = convert(&loaded, name);
+            (loaded, stack)
+        }
         (loaded, Ok(stack)) if !running.is_empty() => {
             refuse_fallback(name, loaded.fallback_reason.as_deref())?;
             infer(project, name, (loaded, stack), running).map(|it| (it.0, Ok(it.1)))?
         }
-        (loaded, Ok(stack)) if loaded.dialect == (Dialect::Docker { exact: false }) => {
+        (loaded, Ok(stack)) if loaded.dialect == VERSION_3 => {
             let (loaded, stack) = choose_for_new_stack(project, name, (loaded, stack));
             (loaded, Ok(stack))
         }
@@ -88,8 +122,8 @@ pub(super) fn load(
     Ok((loaded, stack))
 }
 
-/// Older Compose projects have a `version`, and need their files and lasting volumes like newer ones. But a removed stack
-/// may have left a database, so no variable, image or command may get another value than in Docker's format.
+/// Older Compose projects have a `version`, and need `restart`, `depends_on` and `links` like newer ones. But a removed
+/// stack may have left a database, so no variable, image or command may get another value than in Docker's format.
 fn choose_for_new_stack(
     project: &Project<'_>,
     name: &str,
@@ -104,7 +138,7 @@ fn choose_for_new_stack(
     };
     let key = project.compose_only_key();
     let Some(key) = key.filter(|_| !project.is_for_swarm()) else {
-        if key.is_some() || !other_stack.project_paths.is_empty() {
+        if !loaded.is_for_compose && (key.is_some() || !stack.project_paths.is_empty()) {
             loaded.warnings.push(format!("WARNING: {DOCKER_LIMITS}"));
         }
         return (loaded, stack);
@@ -116,7 +150,8 @@ fn choose_for_new_stack(
         .filter(|it| is_value(it.0) && theirs.get(it.0) != Some(it.1));
     if let Some((setting, _)) = changed.next() {
         loaded.warnings.push(format!(
-            "WARNING: the Compose Specification would give the {setting} another value. {DOCKER_LIMITS}"
+            "WARNING: the Compose Specification would give the {setting} another value, so this file is read in Docker's format. \
+             --dialect compose changes that."
         ));
         return (loaded, stack);
     }
@@ -145,7 +180,7 @@ fn infer(
     let is_running = |spec: &&Value| running.iter().any(|it| it["Spec"]["Name"] == spec["Name"]);
     let of = |stack: &Stack| settings(stack.services.iter().filter(is_running));
     let (chosen, running) = (of(&stack), settings(running.iter().map(|it| &it["Spec"])));
-    if loaded.dialect == (Dialect::Docker { exact: false })
+    if loaded.dialect == VERSION_3
         && let Ok(exact) = project.load_in(DOCKER).and_then(|it| convert(&it, name))
     {
         for added in additions(&chosen, &of(&exact), &running) {
@@ -193,7 +228,7 @@ fn decide(dialect: Dialect, chosen: &Settings, other: &Settings, running: &Setti
         _ if changed.is_empty() => Decision::Chosen,
         (true, false) => Decision::Chosen,
         // The file's `version` shows it too.
-        (false, false) if dialect == (Dialect::Docker { exact: false }) => Decision::Chosen,
+        (false, false) if dialect == VERSION_3 => Decision::Chosen,
         // Under the name `docker`, earlier releases chose the other dialect.
         (false, true) if dialect == DOCKER && additions(other, chosen, running).count() == 0 => {
             Decision::Other
@@ -272,19 +307,21 @@ mod tests {
     }
 
     #[test]
-    fn a_new_stack_with_a_version_is_a_compose_project_if_that_changes_no_value() {
+    fn a_new_stack_with_a_version_is_a_compose_project_unless_it_is_for_a_swarm() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("compose.yml");
         std::fs::write(dir.path().join("a.env"), "PW=pa$word9").unwrap();
-        for (keys, is_compose) in [
-            ("restart: 'no', volumes: ['./a:/a']", true),
-            (
-                "links: [], deploy: {restart_policy: {condition: none}}",
-                true,
-            ),
-            ("volumes: ['./a:/a']", false),
-            ("restart: always, deploy: {replicas: 2}", false),
-            ("restart: always, env_file: a.env", false),
+        for (keys, expected) in [
+            ("restart: 'no', volumes: ['./a:/a']", COMPOSE),
+            ("links: [], deploy: {restart_policy: {}}", COMPOSE),
+            ("user: u", COMPOSE_V3),
+            ("volumes: ['./a:/a'], deploy: {replicas: 2}", COMPOSE_V3),
+            ("restart: always, deploy: {replicas: 2}", COMPOSE_V3),
+            ("restart: always, env_file: a.env", COMPOSE_V3),
+            ("deploy: {labels: [skep.pre-deploy=x]}", COMPOSE_V3),
+            ("deploy: {labels: {traefik.enable: 'true'}}", "swarm"),
+            ("deploy: {replicas: 2}", "swarm"),
+            ("restart: always, deploy: {placement: {}}", "warning"),
         ] {
             let text = format!("version: '3.8'\nservices: {{a: {{image: x, {keys}}}}}");
             std::fs::write(&file, text).unwrap();
@@ -292,10 +329,22 @@ mod tests {
                 files: vec![file.display().to_string()],
                 ..Default::default()
             };
-            let (loaded, _) = load(&Project::read(&options).unwrap(), "s", &[]).unwrap();
-            assert_eq!(loaded.dialect == Dialect::Compose, is_compose, "{keys}");
+            let project = Project::read(&options).unwrap();
+            let (loaded, stack) = load(&project, "s", &[]).unwrap();
+            let mut stack = stack.unwrap();
             let warns = loaded.warnings.iter().any(|it| it.contains(DOCKER_LIMITS));
-            assert_eq!(warns, !is_compose, "{keys}");
+            if is_project(loaded.dialect, &stack, &[]) {
+                record("s", loaded.dialect, &mut stack, &[]);
+            }
+            let label = stack.services[0]["Labels"][DIALECT_LABEL].as_str();
+            let found = label.unwrap_or(if warns { "warning" } else { "swarm" });
+            assert_eq!(found, expected, "{keys}");
+
+            let running = [json!({"Spec": stack.services[0]})];
+            let (again, _) = load(&project, "s", &running).unwrap();
+            assert_eq!(again.dialect, loaded.dialect, "{keys}");
+            let stays = is_project(again.dialect, &stack, &running);
+            assert_eq!(stays, expected.starts_with(COMPOSE), "{keys}");
         }
     }
 

@@ -105,17 +105,20 @@ impl StackText {
         external_networks(context, &stack).await?;
         let name = &self.name;
         let running = super::remove::list(context, "/services", &of_stack(name)).await?;
+        let running = super::released_labels::restore(context, name, &running).await?;
         let is_compose =
             running_dialect::is_compose(&running, &running_dialect::service_names(&stack));
         if !is_compose && !running.is_empty() {
             running_dialect::refuse_fallback(name, fallback_reason.as_deref())?;
         }
-        if dialect == Dialect::Compose {
-            warnings.extend(add_compose_labels(context, name, &mut stack, &running).await?);
-        } else if is_compose {
+        if is_compose && dialect != Dialect::Compose {
             return Err(CliError::new(format!(
                 "stack {name} follows the Compose Specification: remove \"version\" from the file"
             )));
+        }
+        if running_dialect::is_project(dialect, &stack, &running) {
+            warnings
+                .extend(add_compose_labels(context, name, dialect, &mut stack, &running).await?);
         }
         Ok((warnings, stack))
     }

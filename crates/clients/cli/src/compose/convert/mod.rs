@@ -59,6 +59,8 @@ pub(crate) struct Stack {
     pub project_paths: BTreeSet<String>,
     /// `None` if the file's author may not read this process's files.
     pub project_dir: Option<PathBuf>,
+    /// Whether the file seems to be written for Compose, and not for a swarm.
+    pub is_for_compose: bool,
     /// The network aliases that come from `container_name` and `links`.
     pub added_aliases: BTreeSet<String>,
 }
@@ -179,8 +181,9 @@ pub(crate) fn convert(loaded: &StackFile, stack: &str) -> Result<Stack, CliError
             converted.waits.insert(parts.dns_name(&name), waits);
         }
     }
+    converted.project_dir = (!crate::caller::is_hidden()).then(|| loaded.dir.clone());
+    converted.is_for_compose = loaded.is_for_compose;
     if loaded.dialect == Dialect::Compose {
-        converted.project_dir = (!crate::caller::is_hidden()).then(|| loaded.dir.clone());
         converted.added_aliases.clone_from(&loaded.added_aliases);
         escape_variables(&mut converted.services);
     }

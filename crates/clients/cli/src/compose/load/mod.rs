@@ -72,6 +72,8 @@ pub(crate) struct StackFile {
     pub added_aliases: BTreeSet<String>,
     /// Why the file is not read in Docker's format, although it has a version.
     pub fallback_reason: Option<String>,
+    /// Whether the file seems to be written for Compose, and not for a swarm.
+    pub is_for_compose: bool,
 }
 
 pub(crate) fn load(options: &LoadOptions) -> Result<StackFile, CliError> {
@@ -158,6 +160,7 @@ fn load_as(
         defect,
         added_aliases,
         fallback_reason: None,
+        is_for_compose: false,
     })
 }
 

@@ -100,12 +100,33 @@ impl<'a> Project<'a> {
         COMPOSE_ONLY_KEYS.into_iter().find(is_used)
     }
 
-    /// Whether the files have a setting in `deploy` that is usual only for a swarm.
+    /// Whether the files have a setting in `deploy` that is usual for a swarm.
     pub(crate) fn is_for_swarm(&self) -> bool {
+        self.swarm_keys().next().is_some()
+    }
+
+    /// Compose has `replicas` too, so other keys decide for a file that has only that.
+    fn is_for_compose(&self) -> bool {
+        let is_relative = |mount: &Value| {
+            let source = mount.as_str().or(mount["source"].as_str());
+            source.is_some_and(|it| it.starts_with('.'))
+        };
+        let volumes = self.services().filter_map(|it| it["volumes"].as_array());
+        let has_compose_keys =
+            self.compose_only_key().is_some() || volumes.flatten().any(is_relative);
+        self.swarm_keys()
+            .all(|key| key == "replicas" && has_compose_keys)
+    }
+
+    fn swarm_keys(&self) -> impl Iterator<Item = &String> {
         let deploy = self.services().filter_map(|it| it["deploy"].as_object());
-        deploy
-            .flatten()
-            .any(|(key, _)| key != "resources" && key != "restart_policy")
+        let is_neutral = |key: &str, value: &Value| match key {
+            "resources" | "restart_policy" => true,
+            "labels" => has_only_own_labels(value),
+            _ => false,
+        };
+        let keys = deploy.flatten().filter(move |it| !is_neutral(it.0, it.1));
+        keys.map(|it| it.0)
     }
 
     fn services(&self) -> impl Iterator<Item = &Value> {
@@ -190,12 +211,19 @@ impl<'a> Project<'a> {
     }
 
     fn load_as(&self, dialect: Dialect, options: &LoadOptions) -> Result<StackFile, CliError> {
-        load_as(
-            dialect,
-            self.sources.clone(),
-            options,
-            self.dir.clone(),
-            self.budget.fork(),
-        )
+        let (sources, dir) = (self.sources.clone(), self.dir.clone());
+        let mut loaded = load_as(dialect, sources, options, dir, self.budget.fork())?;
+        loaded.is_for_compose = self.is_for_compose();
+        Ok(loaded)
     }
+}
+
+/// A file that has skep's labels, such as a hook's, was not written for Docker's swarm because of them.
+fn has_only_own_labels(labels: &Value) -> bool {
+    let listed = labels.as_array().into_iter().flatten();
+    let keys = labels.as_object().into_iter().flat_map(|it| it.keys());
+    listed
+        .filter_map(Value::as_str)
+        .chain(keys.map(String::as_str))
+        .all(|it| it.starts_with("skep."))
 }

@@ -29,6 +29,7 @@ pub async fn add(
     current: Option<&ServiceSpec>,
 ) -> Result<Option<String>> {
     if !is_enabled(spec) {
+        keep_without_label(spec, current);
         return Ok(None);
     }
     let old = current
@@ -101,12 +102,23 @@ fn unreadable(
     ))
 }
 
+/// Docker's `stack deploy` sends neither the label nor the mounts, and a database would then start empty.
+fn keep_without_label(spec: &mut ServiceSpec, current: Option<&ServiceSpec>) {
+    if label(spec).is_none()
+        && let Some(old) = current.and_then(ServiceSpec::container_spec)
+        && let Some(new) = spec.task.as_mut().and_then(|it| it.container_spec_mut())
+    {
+        let known = old.mounts.iter().filter(|it| is_from_image(it));
+        add_missing(&mut new.mounts, known.cloned());
+    }
+}
+
+fn label(spec: &ServiceSpec) -> Option<&String> {
+    spec.annotations.as_ref()?.labels.get(COMPOSE_LABEL)
+}
+
 fn is_enabled(spec: &ServiceSpec) -> bool {
-    let label = spec
-        .annotations
-        .as_ref()
-        .and_then(|it| it.labels.get(COMPOSE_LABEL));
-    label.is_some_and(|it| go_bool::parse(it) == Some(true))
+    label(spec).is_some_and(|it| go_bool::parse(it) == Some(true))
         && !matches!(spec.mode, Some(Mode::ReplicatedJob(_) | Mode::GlobalJob(_)))
 }
 

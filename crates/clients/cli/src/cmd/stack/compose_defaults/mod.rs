@@ -18,7 +18,7 @@ use skep_objects::{COMPOSE_LABEL, HTTP_LABEL, IMAGE_VOLUME_LABEL, go_bool};
 use super::data_labels::mounts;
 use crate::cmd::objects::text;
 use crate::cmd::typed::get;
-use crate::compose::{NAMESPACE_LABEL, Stack};
+use crate::compose::{Dialect, NAMESPACE_LABEL, Stack};
 use crate::context::Context;
 use crate::error::CliError;
 use crate::json::elements;
@@ -27,16 +27,23 @@ use crate::json::elements;
 pub(super) async fn add(
     context: &Context,
     name: &str,
+    dialect: Dialect,
     stack: &mut Stack,
     running: &[Value],
 ) -> Result<Vec<String>, CliError> {
     let nodes: Vec<Node> = get(&context.client, "/nodes").await?;
     let local = local_services::find(context, name, stack, running, nodes.len()).await?;
-    apply(name, stack, running, &nodes, &local)
+    let warnings = apply(name, dialect, stack, running, &nodes, &local)?;
+    if project_paths::adds_writer(stack, running) {
+        let all = super::remove::list(context, "/services", "{}").await?;
+        project_paths::refuse_second_stack(name, stack, running, &all)?;
+    }
+    Ok(warnings)
 }
 
 fn apply(
     name: &str,
+    dialect: Dialect,
     stack: &mut Stack,
     running: &[Value],
     nodes: &[Node],
@@ -66,15 +73,18 @@ fn apply(
         if is_enabled(spec) && !is_job {
             name_anonymous_volumes(name, spec);
             keep_image_volumes(spec, running);
-            if !is_stateful && may_be_one_shot(spec) {
+            if dialect == Dialect::Compose && !is_stateful && may_be_one_shot(spec) {
                 spec["TaskTemplate"]["RestartPolicy"] =
                     json!({"Condition": "on-failure", "MaxAttempts": 0});
             }
         }
     }
     project_paths::refuse_moved(stack, running)?;
+    if dialect != Dialect::Compose {
+        project_paths::create_missing(stack);
+    }
     project_paths::add_absolute(stack);
-    let mut warnings = project_files::add(name, stack, running, nodes.len(), local)?;
+    let mut warnings = project_files::add(name, dialect, stack, running, nodes.len(), local)?;
     if !left_out.is_empty() {
         let upgrade = older.map(|it| format!("upgrade node {} and ", it.description.hostname));
         warnings.push(format!(

@@ -15,7 +15,7 @@ use skep_objects::project_files::{Entry, MAX_BYTES, PREFIX};
 use super::{current, is_enabled, short_hash};
 use crate::cmd::objects::text;
 use crate::cmd::stack::data_labels::{items, mounts};
-use crate::compose::{NAMESPACE_LABEL, Stack};
+use crate::compose::{Dialect, NAMESPACE_LABEL, Stack};
 use crate::error::{CliError, io_text};
 
 const SECRETS: &str = "/TaskTemplate/ContainerSpec/Secrets";
@@ -76,6 +76,7 @@ impl Reader {
 /// Returns warnings. `local` has the services that run on this machine.
 pub(super) fn add(
     name: &str,
+    dialect: Dialect,
     stack: &mut Stack,
     running: &[Value],
     nodes: usize,
@@ -131,7 +132,9 @@ pub(super) fn add(
                     io_text(&error)
                 );
                 let needs_it = |spec: &Value| is_user(spec) && needs_copy(spec, source, running);
-                if !is_written && !has_data && nodes > 1 && stack.services.iter().any(needs_it) {
+                // Docker accepts its own format, whose paths may be on shared storage.
+                let may_refuse = dialect == Dialect::Compose && nodes > 1;
+                if may_refuse && !is_written && !has_data && stack.services.iter().any(needs_it) {
                     return Err(CliError::new(format!(
                         "{problem}. Build it into the image, or copy it to the nodes and mount it by an absolute path outside the project"
                     )));

@@ -23,7 +23,7 @@ fn deploy_with(
     };
     let mut stack = convert(&load(&options)?, "s")?;
     let nodes: Vec<Node> = decode(json!([{}, {}])).unwrap();
-    let warnings = apply("s", &mut stack, running, &nodes, local)?;
+    let warnings = apply("s", Dialect::Compose, &mut stack, running, &nodes, local)?;
     Ok((stack, warnings.concat()))
 }
 
@@ -133,5 +133,27 @@ fn a_running_service_gets_no_alias_that_would_replace_its_tasks() {
             stack.services[0]["TaskTemplate"]["Networks"][0]["Aliases"],
             aliases
         );
+    }
+}
+
+#[test]
+fn a_second_stack_from_one_directory_is_refused_if_it_would_write_the_same_data() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join("conf"), "text").unwrap();
+    let absolute = format!("{}/db:/db", dir.path().display());
+    for (mount, other, image, is_refused) in [
+        ("./db:/db", "prod_a", "y", true),
+        ("./db:/db", "prod_b", "host:5000/x:2@sha256:0", true),
+        ("./db:/db", "prod_backup", "y", false),
+        ("./db:/db:ro", "prod_a", "x", false),
+        ("./conf:/conf", "prod_a", "x", false),
+        (&absolute, "prod_a", "x", false),
+    ] {
+        let (stack, _) = deploy(dir.path(), &format!("volumes: ['{mount}']"), &[]).unwrap();
+        let mut spec = stack.services[0].clone();
+        (spec["Name"], spec["Labels"][NAMESPACE_LABEL]) = (other.into(), "prod".into());
+        spec["TaskTemplate"]["ContainerSpec"]["Image"] = image.into();
+        let result = project_paths::refuse_second_stack("s", &stack, &[], &[json!({"Spec": spec})]);
+        assert_eq!(result.is_err(), is_refused, "{mount} {other}");
     }
 }
