@@ -1,11 +1,15 @@
 //! Task states: their order, their names, and which of them are final.
 
+use std::time::Duration;
+
 use crate::swarmkit::{Task, TaskState, TaskStatus};
 
 /// The status message of a task in the state PREPARING.
 pub const PREPARING_MESSAGE: &str = "preparing";
 /// The prefix of the error of a task whose container could not be started.
 pub const START_FAILED: &str = "starting container failed";
+/// How long a running task's `awaits_listener` counts. A worker with the image of a server never listens.
+pub const LISTENER_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The step at which a task has failed. SwarmKit reports it only as text, which dockerd's agents write too.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

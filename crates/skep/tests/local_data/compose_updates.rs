@@ -5,6 +5,7 @@ use std::fs;
 use skep_testkit::database::{self, IMAGE};
 use skep_testkit::{Cluster, eventually};
 
+use super::compose::start_with_own_project;
 use super::{add_load, containers, docker, skep};
 
 #[test]
@@ -55,7 +56,73 @@ fn an_update_keeps_image_volumes_and_the_node_of_a_loopback_port() {
     assert!(tasks.contains("127.0.0.1:8080->80/tcp"), "{tasks}");
 }
 
-/// `seed` becomes healthy only when `init` has reached it. `worker` and `app` fail if they start before `db` listens.
+/// `replicas` keeps it in Docker's format.
+const SCALED_PROJECT: &str = "version: '3.8'
+services:
+  db: {image: 'declares:1', command: sleep 1000REVISION, stop_signal: KILL}
+  web:
+    image: 'IMAGE'
+    command: sh -c 'cat /conf >>/uploads/log; exec sleep 1000REVISION'
+    stop_signal: KILL
+    volumes: ['./conf:/conf:ro', './uploads:/uploads']
+    deploy: {replicas: 2}
+";
+
+#[test]
+fn a_project_in_docker_s_format_keeps_its_data_and_gets_its_files() {
+    let builder = Cluster::standard().started_by(start_with_own_project);
+    let cluster = builder.start(env!("CARGO_BIN_EXE_skep")).unwrap();
+    database::import(&cluster).unwrap();
+    let (manager, project) = (&cluster.hosts[0], cluster.dir().join("project"));
+    docker(manager, &format!("create --name base {IMAGE}"));
+    manager
+        .docker(&["commit", "-c", "VOLUME /declared", "base", "declares:1"])
+        .ok();
+    let file = project.join("compose.yml");
+    let line = |name: &str| format!("stack deploy --detach=false -c {} {name}", file.display());
+    for revision in ["1", "2"] {
+        let text = SCALED_PROJECT.replace("IMAGE", IMAGE);
+        fs::write(&file, text.replace("REVISION", revision)).unwrap();
+        fs::write(project.join("conf"), revision).unwrap();
+        skep(manager, &line("shop"));
+        skep(
+            manager,
+            &format!("service exec shop_db touch /declared/{revision}"),
+        );
+    }
+    let rows = || skep(manager, "service exec shop_db ls /declared");
+    assert_eq!(rows(), "1\n2");
+    let log = skep(manager, "service exec shop_web cat /uploads/log");
+    assert_eq!(log, "1122");
+
+    let second = line("staging");
+    let refusal = manager.skep(&Vec::from_iter(second.split(' '))).refused();
+    assert!(refusal.contains("the data of shop_web"), "{refusal}");
+
+    let db = "{image: 'declares:1', command: sleep 10003, stop_signal: KILL}";
+    fs::write(&file, format!("version: '3.8'\nservices: {{db: {db}}}")).unwrap();
+    docker(manager, &line("shop"));
+    assert_eq!(rows(), "1\n2");
+
+    // Docker's CLI has removed the labels of both services, and the copies of their files.
+    fs::write(
+        &file,
+        SCALED_PROJECT
+            .replace("IMAGE", IMAGE)
+            .replace("REVISION", "3"),
+    )
+    .unwrap();
+    docker(manager, &line("shop").replace("=false", ""));
+    skep(manager, &line("shop"));
+    assert_eq!(rows(), "1\n2");
+    let labels = docker(manager, "service inspect -f {{.Spec.Labels}} shop_web");
+    for label in ["skep.data:", "skep.compose:true", "dialect:compose-v3"] {
+        assert!(labels.contains(label), "{labels}");
+    }
+}
+
+/// `seed` becomes healthy only when `init` has reached it. `worker` and `app` fail if they start before `db` listens,
+/// which takes longer than its monitoring period.
 const OLD_PROJECT: &str = "version: '3.8'
 x-common: &common {image: 'IMAGE', stop_signal: KILL}
 services:
@@ -71,7 +138,7 @@ services:
   db:
     image: 'db:1'
     stop_signal: KILL
-    command: sh -c 'echo $$PW >/data/pw; sleep 3; exec httpd -f -h /data'
+    command: sh -c 'echo $$PW >/data/pw; sleep 10; exec httpd -f -h /data'
     environment: {PW: 'secret://pw'}
     volumes: ['data:/data']
   worker:
@@ -96,9 +163,10 @@ fn a_project_with_a_version_starts_and_its_database_gets_a_new_password_first() 
     database::import(&cluster).unwrap();
     let manager = &cluster.hosts[0];
     docker(manager, &format!("create --name base {IMAGE}"));
-    for name in ["db", "app"] {
-        docker(manager, &format!("commit -m {name} base {name}:1"));
-    }
+    docker(manager, "commit -m app base app:1");
+    manager
+        .docker(&["commit", "-c", "EXPOSE 80", "base", "db:1"])
+        .ok();
     let write = |name: &str, text: &str| {
         let path = cluster.dir().join(name);
         fs::write(&path, text).unwrap();
@@ -141,4 +209,35 @@ fn a_renamed_or_redeployed_service_starts_when_its_predecessor_has_stopped() {
     deploy("pg");
     let log = skep(manager, "service exec s_pg cat /data/log");
     assert_eq!(log.replace('\n', " "), "start stop start stop start");
+}
+
+#[test]
+fn a_hook_waits_until_a_new_database_without_a_health_check_listens() {
+    let cluster = Cluster::standard()
+        .start(env!("CARGO_BIN_EXE_skep"))
+        .unwrap();
+    database::import(&cluster).unwrap();
+    let (manager, file) = (&cluster.hosts[0], cluster.dir().join("compose.yml"));
+    docker(manager, &format!("create --name base {IMAGE}"));
+    manager
+        .docker(&["commit", "-c", "EXPOSE 80", "base", "db:1"])
+        .ok();
+    let text = format!(
+        "services:
+  db:
+    image: 'db:1'
+    command: sh -c 'touch /data/row; sleep 10; exec httpd -f -h /data'
+    volumes: ['data:/data']
+  web:
+    image: '{IMAGE}'
+    command: sleep 1000
+    deploy: {{labels: {{skep.pre-deploy: 'wget -O- http://db/row'}}}}
+volumes: {{data: {{}}}}
+"
+    );
+    fs::write(&file, text).unwrap();
+    let line = format!("stack deploy --detach=false -c {} s", file.display());
+    skep(manager, &line);
+    let replicas = docker(manager, "stack services --format {{.Replicas}} s");
+    assert_eq!(replicas, "1/1\n1/1");
 }

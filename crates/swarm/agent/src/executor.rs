@@ -33,9 +33,9 @@ pub enum TaskError {
     /// The container is unhealthy and has to be stopped.
     #[error("{UNHEALTHY}")]
     Unhealthy,
-    /// A user restarted the container, so it runs again.
-    #[error("container was restarted")]
-    Restarted,
+    /// The container runs, and has a new status to report, as after a restart by a user.
+    #[error("container has changed")]
+    Changed,
     /// The task is waiting for something, and reports what.
     #[error("{0}")]
     Waiting(String),
@@ -144,7 +144,7 @@ pub trait Controller: Send + Sync + 'static {
     /// Starts the container. Returns when it runs, and is healthy if it has a health check.
     async fn start(&self) -> Result<(), TaskError>;
     /// Waits for the container to end. Succeeds only if it exits by itself with code 0. Also
-    /// returns when it becomes unhealthy while it still runs, or when a user has restarted it.
+    /// returns when it becomes unhealthy while it still runs, or when its status has changed.
     async fn wait(&self) -> Result<(), TaskError>;
     /// Stops the container within its grace period. Succeeds if there is none.
     async fn shutdown(&self) -> Result<(), TaskError>;

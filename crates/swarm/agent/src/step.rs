@@ -122,7 +122,7 @@ pub fn finish_step(
         }
         Err(TaskError::Temporary(reason)) => return StepResult::Retry(reason),
         Err(TaskError::Waiting(reason)) => return StepResult::Wait(reason),
-        Err(TaskError::Restarted) => {
+        Err(TaskError::Changed) => {
             return StepResult::State {
                 state: observed,
                 message: Some(message(observed)),
@@ -233,7 +233,7 @@ mod tests {
     #[test]
     fn a_restarted_container_is_reported_and_waited_for_again() {
         let StepResult::State { state, err, .. } =
-            finish_step(Running, Action::Wait, Err(TaskError::Restarted))
+            finish_step(Running, Action::Wait, Err(TaskError::Changed))
         else {
             panic!("nothing is to be tried again")
         };

@@ -663,6 +663,9 @@ pub struct ContainerStatus {
     /// skep's own: the container can write to a volume, such as one that only its image declares.
     #[prost(bool, tag = "1000")]
     pub writes_volume: bool,
+    /// skep's own: the container has data and exposes a TCP port, but has no health check and does not listen yet.
+    #[prost(bool, tag = "1001")]
+    pub awaits_listener: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PortStatus {

@@ -20,7 +20,7 @@ fn task() -> Task {
             container_id: "c1".into(),
             pid: -1,
             exit_code: 3,
-            writes_volume: false,
+            ..ContainerStatus::default()
         })),
         port_status: Some(Box::new(PortStatus::default())),
         applied_by: "m1".into(),

@@ -7,8 +7,10 @@ use prost_types::{Duration, Timestamp};
 use skep_manager::support::{Mode, availability, is_dirty, is_down, is_live, meets_constraints};
 use skep_objects::TaskRow;
 use skep_objects::swarmkit::node_spec::Availability;
+use skep_objects::swarmkit::task_status::RuntimeStatus;
 use skep_objects::swarmkit::update_status::UpdateState;
 use skep_objects::swarmkit::{Service, ServiceSpec, Task, TaskState};
+use skep_objects::task_state::LISTENER_TIMEOUT;
 use skep_release::Condition;
 use skep_store::View;
 
@@ -33,6 +35,8 @@ pub struct Health {
     pub completed: u64,
     /// When those will have lasted for the monitoring period.
     pub stable_at: i64,
+    /// Until when a task that runs may still be about to listen, as a database without a health check.
+    pub listens_at: i64,
     /// The last change of such a task.
     changed_at: i64,
     pub is_updating: bool,
@@ -179,6 +183,10 @@ impl Health {
                 .and_then(|it| it.updated_at)
                 .map_or(0, millis);
             self.changed_at = self.changed_at.max(since);
+            if awaits_listener(newest) {
+                let limit = i64::try_from(LISTENER_TIMEOUT.as_millis()).unwrap_or(0);
+                self.listens_at = self.listens_at.max(since.saturating_add(limit));
+            }
             self.stable_at = self.stable_at.max(match (is_job, state) {
                 (true, TaskState::Complete) => 0,
                 (true, _) => i64::MAX,
@@ -224,10 +232,21 @@ impl Health {
         self.up >= self.wanted && !self.is_updating && (self.stable_at <= now || was_clock_set_back)
     }
 
+    /// For clients that get only one attempt.
+    pub fn accepts_clients(&self, now: i64) -> bool {
+        self.is_ready(now) && self.listens_at <= now
+    }
+
     /// The task that best explains why the service is not ready.
     pub fn culprit(&self) -> Option<&Arc<Task>> {
         self.failed.last().or(self.pending.as_ref())
     }
+}
+
+fn awaits_listener(task: &Task) -> bool {
+    let status = task.status.as_ref();
+    let reported = status.and_then(|it| it.runtime_status.as_ref());
+    matches!(reported, Some(RuntimeStatus::Container(it)) if it.awaits_listener)
 }
 
 fn eligible_nodes<'a>(view: &'a View, spec: &ServiceSpec) -> BTreeSet<&'a str> {

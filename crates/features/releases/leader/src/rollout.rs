@@ -162,7 +162,11 @@ impl Rollout<'_> {
             ))));
         }
         step.tasks_up = step.tasks_up.max(health.up);
-        if step.stage == Stage::Applied && health.is_ready(now) {
+        let is_ready = match step.goes_first {
+            true => health.accepts_clients(now),
+            false => health.is_ready(now),
+        };
+        if step.stage == Stage::Applied && is_ready {
             step.stage = Stage::Ready;
             let result = if health.completed > 0 {
                 "completed"
@@ -257,11 +261,10 @@ impl Rollout<'_> {
                 are_met = false;
                 continue;
             };
-            // A hook gets one attempt, so a database without a health check gets the monitoring period to start. A
-            // service that fails may be waiting for the hook's own service.
+            // A hook gets one attempt. A service that fails may be waiting for the hook's own service.
             let is_met = match (step.stage, condition) {
                 (Stage::NeedsHook, Condition::Started) => {
-                    health.is_ready(now) || health.up == 0 && !health.failed.is_empty()
+                    health.accepts_clients(now) || health.up == 0 && !health.failed.is_empty()
                 }
                 // The health check of a new database may pass only after this service has initialised it.
                 (_, Condition::Started) if self.progress.is_first => {
@@ -324,6 +327,7 @@ impl Rollout<'_> {
         if let Some((name, health)) = unready.first()
             && hook.is_none()
             && !has_progressed
+            && self.health.values().all(|it| it.listens_at <= now)
             && unready.iter().all(|it| is_failing(it.1))
         {
             let how = if health.has_given_up {
@@ -343,6 +347,7 @@ impl Rollout<'_> {
             let stable = unready
                 .iter()
                 .flat_map(|it| [it.1.stable_at, it.1.overdue_at().unwrap_or(0)])
+                .chain(self.health.values().map(|it| it.listens_at))
                 .filter(|it| *it > now);
             return Next::Wait(stable.fold(deadline, i64::min));
         }

@@ -61,7 +61,7 @@ impl RemovedWriters {
     }
 }
 
-fn written_sources(task: &Task) -> impl Iterator<Item = &String> {
+pub(super) fn written_sources(task: &Task) -> impl Iterator<Item = &String> {
     let mounts = container_spec(task).into_iter().flat_map(|it| &it.mounts);
     let data = mounts.filter(|it| it.r#type() == mount::Type::Volume || is_data_path(&it.source));
     data.filter(|it| !it.readonly && !it.source.is_empty())

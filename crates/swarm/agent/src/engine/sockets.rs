@@ -129,6 +129,12 @@ pub async fn is_listening(pid: i32, port: u16) -> bool {
     sockets.listening.contains(&port)
 }
 
+/// The same for any port.
+pub(super) async fn has_listener(pid: i32) -> bool {
+    let sockets = Reader::new(pid).read(Scope::Listeners).await;
+    !sockets.listening.is_empty()
+}
+
 /// Parses a line: local address, local port and state.
 fn parse(line: &str) -> Option<(&str, u16, u8)> {
     let mut words = line.split_ascii_whitespace().skip(1);

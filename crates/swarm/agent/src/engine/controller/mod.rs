@@ -9,6 +9,7 @@ mod traffic;
 
 use std::future::Future;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::StreamExt;
@@ -59,25 +60,32 @@ pub(super) struct EngineController {
     /// The last reported reason for waiting for a replicated volume.
     waits_for: Mutex<String>,
     warning: Mutex<Option<String>>,
+    /// See [`ContainerStatus::awaits_listener`].
+    awaits_listener: AtomicBool,
 }
 
 impl EngineController {
     pub(super) fn new(host: Arc<Host>, task: &Task, dependencies: &Dependencies) -> Self {
-        let name = task_name(task);
-        let is_created = host.engine.watch_container(&name).is_ok();
+        let (name, task) = (task_name(task), &Arc::new(task.clone()));
+        let container = host.engine.watch_container(&name);
+        let is_created = container.is_ok();
+        if container.is_ok_and(|it| it.borrow().pid != 0) {
+            host.file_users.note(task);
+        }
         host.volume_tasks.note(task, &name);
         if task.wanted_state() == TaskState::Remove {
             host.note_removal(task, &name);
         }
         Self {
             host,
-            task: Mutex::new(Arc::new(task.clone())),
+            task: Mutex::new(Arc::clone(task)),
             name,
             dependencies: dependencies.clone(),
             is_created: watch::Sender::new(is_created),
             is_inherited: is_created,
             waits_for: Mutex::default(),
             warning: Mutex::default(),
+            awaits_listener: AtomicBool::new(false),
         }
     }
 
@@ -199,7 +207,7 @@ impl Controller for EngineController {
             self.host.mounted_volumes(&task).await?;
             let writers = &self.host.removed_writers;
             writers.have_stopped(&self.host.engine, &task).await?;
-            self.host.file_users.note(&task, true);
+            self.host.file_users.note(&task);
             let warning =
                 project_files::copy(&self.host, &task, &self.dependencies, Scope::All).await?;
             *self.warning.lock() = warning;
@@ -233,6 +241,8 @@ impl Controller for EngineController {
         };
         if !has_ended(&status) && status.health == HealthState::None {
             log_phase("listen", self.begin_listening(&status)).await;
+            let is_late = self.lacks_listener(status.pid).await;
+            self.awaits_listener.store(is_late, Ordering::Relaxed);
         }
         // A container that has ended still passes through RUNNING, and `wait` then reports its
         // exit.
@@ -258,7 +268,6 @@ impl Controller for EngineController {
         if let Err(error) = self.host.use_networks(&self.task()).await {
             warn!(%error, container.name = %self.name, "restoring the network of a running task failed");
         }
-        self.host.file_users.note(&self.task(), false);
         let starts = status.borrow().starts;
         let decided = |s: &EngineStatus| {
             has_ended(s) || s.health == HealthState::Unhealthy || s.starts != starts
@@ -267,14 +276,19 @@ impl Controller for EngineController {
             let is_paused = status.borrow().phase == Phase::Paused;
             let _reported = is_paused.then(|| self.report_pause());
             let changed = |s: &EngineStatus| decided(s) || (s.phase == Phase::Paused) != is_paused;
-            match status.wait_for(changed).await {
-                Ok(seen) if decided(&seen) => break seen.clone(),
+            let seen = tokio::select! {
+                seen = status.wait_for(changed) => seen.map(|it| it.clone()),
+                () = self.late_listener(now.pid) => return Err(TaskError::Changed),
+            };
+            match seen {
+                Ok(seen) if decided(&seen) => break seen,
                 Ok(_) => {}
                 Err(_) => return Err(TaskError::Fatal("container was removed".to_owned())),
             }
         };
         if has_ended(&seen) {
             self.host.forget_sockets(&self.task().id);
+            self.host.file_users.forget(&self.task());
             if let Err(error) = exit(&seen) {
                 project_files::restore_after(&self.host, &self.task(), &self.dependencies).await;
                 return Err(error);
@@ -291,7 +305,7 @@ impl Controller for EngineController {
         if seen.health == HealthState::Unhealthy {
             return Err(TaskError::Unhealthy);
         }
-        Err(TaskError::Restarted)
+        Err(TaskError::Changed)
     }
 
     async fn shutdown(&self) -> Result<(), TaskError> {
@@ -299,6 +313,7 @@ impl Controller for EngineController {
         self.outlive_volumes().await;
         self.host.engine.retire(&self.name);
         let stopped = log_phase("stop", self.stop()).await;
+        self.host.file_users.forget(&self.task());
         project_files::restore_after(&self.host, &self.task(), &self.dependencies).await;
         self.host.forget_sockets(&self.task().id);
         stopped
@@ -337,6 +352,7 @@ impl Controller for EngineController {
             pid: run.pid,
             exit_code: i32::try_from(run.exit_code).unwrap_or(i32::MAX),
             writes_volume: run.writes_volume,
+            awaits_listener: self.awaits_listener.load(Ordering::Relaxed),
         };
         let mut ports = published(&self.task(), run.ports);
         ports.extend(self.named_port());

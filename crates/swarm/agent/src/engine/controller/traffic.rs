@@ -1,18 +1,24 @@
 //! Waits until a task accepts connections, and until its open connections have closed.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use skep_engine::ContainerStatus as EngineStatus;
 use skep_objects::swarmkit::{PortConfig, Task, port_config};
+use skep_objects::task_state::LISTENER_TIMEOUT;
 
 use super::{EngineController, has_ended};
 use crate::drain::takes_traffic;
+use crate::engine::removed_writers::written_sources;
 use crate::engine::sockets::{self, Scope};
 
 /// How long a task with published ports may take to listen. After that it counts as running in any
 /// case.
 const LISTEN_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The kernel has no event for a new listener.
+const LISTENER_POLL_PERIOD: Duration = Duration::from_millis(500);
 
 /// How long open connections may delay the stop signal of a drained task.
 const OPEN_CONNECTIONS_TIMEOUT: Duration = Duration::from_secs(1);
@@ -43,6 +49,34 @@ impl EngineController {
             () = listens => {}
             _ = ended.wait_for(has_ended) => {}
         }
+    }
+
+    /// Whether this looks like a database that is still initialising or recovering.
+    pub(super) async fn lacks_listener(&self, pid: i32) -> bool {
+        let (task, engine) = (self.task(), &self.host.engine);
+        let exposed = engine.exposed_ports(&self.name).unwrap_or_default();
+        task.job_iteration.is_none()
+            && exposed.iter().any(|it| tcp_port(it).is_some())
+            && (written_sources(&task).next().is_some()
+                || engine.run_of(&self.name).is_ok_and(|it| it.writes_volume))
+            && !sockets::has_listener(pid).await
+    }
+
+    /// Completes only if the task was reported without a listener, and opens one in time.
+    pub(super) async fn late_listener(&self, pid: i32) {
+        if self.awaits_listener.load(Ordering::Relaxed) {
+            let opened = tokio::time::timeout(LISTENER_TIMEOUT, async {
+                while !sockets::has_listener(pid).await {
+                    tokio::time::sleep(LISTENER_POLL_PERIOD).await;
+                }
+            });
+            let is_open = opened.await.is_ok();
+            self.awaits_listener.store(false, Ordering::Relaxed);
+            if is_open {
+                return;
+            }
+        }
+        std::future::pending().await
     }
 
     /// The TCP ports that the image exposes, if other tasks can reach this one through a service address.

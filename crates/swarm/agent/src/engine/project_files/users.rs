@@ -6,32 +6,53 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use skep_objects::project_files::mount_target;
 use skep_objects::swarmkit::Task;
-use tracing::debug;
+use skep_supervisor::Degradation;
+use tracing::warn;
 
 use super::{Host, Scope, container_spec, copy};
 use crate::dependencies::Dependencies;
 
-/// By source, the last task that has started with it and is not a job's.
+/// By source, the running tasks that mount it and are not a job's. The last has started last.
 #[derive(Debug, Default)]
-pub(in crate::engine) struct Users(Mutex<BTreeMap<String, Arc<Task>>>);
+pub(in crate::engine) struct Users(Mutex<BTreeMap<String, Vec<User>>>);
+
+#[derive(Debug)]
+struct User {
+    task: Arc<Task>,
+    /// While it has the files of a failed job.
+    problem: Option<Degradation>,
+}
 
 impl Users {
-    /// Without `replaces`, a task that has started later stays.
-    pub(in crate::engine) fn note(&self, task: &Arc<Task>, replaces: bool) {
-        let mut users = self.0.lock();
+    pub(in crate::engine) fn note(&self, task: &Arc<Task>) {
+        self.forget(task);
+        let mut all = self.0.lock();
         for source in sources(task).filter(|_| task.job_iteration.is_none()) {
-            if replaces || !users.contains_key(source) {
-                users.insert(source.clone(), Arc::clone(task));
-            }
+            all.entry(source.clone()).or_default().push(User {
+                task: Arc::clone(task),
+                problem: None,
+            });
         }
     }
 
     pub(in crate::engine) fn forget(&self, task: &Task) {
-        let mut users = self.0.lock();
+        let mut all = self.0.lock();
         for source in sources(task) {
-            if users.get(source).is_some_and(|it| it.id == task.id) {
-                users.remove(source);
-            }
+            let mut others = all.remove(source).unwrap_or_default();
+            others.retain(|it| it.task.id != task.id);
+            all.extend((!others.is_empty()).then(|| (source.clone(), others)));
+        }
+    }
+
+    fn newest(&self, source: &str) -> Option<Arc<Task>> {
+        Some(Arc::clone(&self.0.lock().get(source)?.last()?.task))
+    }
+
+    fn set_problem(&self, source: &str, task: &Task, problem: Option<Degradation>) {
+        let mut all = self.0.lock();
+        let mut users = all.get_mut(source).into_iter().flatten();
+        if let Some(user) = users.find(|it| it.task.id == task.id) {
+            user.problem = problem;
         }
     }
 }
@@ -39,13 +60,19 @@ impl Users {
 /// Call it for a task that has failed or was stopped. It does nothing unless that is a job's.
 pub(in crate::engine) async fn restore_after(host: &Host, job: &Task, dependencies: &Dependencies) {
     for source in sources(job).filter(|_| job.job_iteration.is_some()) {
-        let user = host.file_users.0.lock().get(source).cloned();
-        if let Some(user) = user
-            && let Err(error) = copy(host, &user, dependencies, Scope::All).await
-        {
-            // A task that has stopped no longer has its secrets.
-            debug!(%error, "project files were not restored");
-        }
+        let Some(user) = host.file_users.newest(source) else {
+            continue;
+        };
+        let copied = copy(host, &user, dependencies, Scope::All).await;
+        let problem = copied.err().map(|error| {
+            warn!(%error, path = %source, "restoring project files after a failed job failed");
+            let cause = format!(
+                "{source} may have the files of a failed hook or job ({error}): replace the task with `service update --force`"
+            );
+            let status = host.supervisor.register("task");
+            status.degrade(cause).about("tasks", &user.id)
+        });
+        host.file_users.set_problem(source, &user, problem);
     }
 }
 
