@@ -22,8 +22,17 @@ const MAX_DOCUMENTS: usize = 16;
 impl Images {
     /// An image with the manifest that a push gives it. Its layers are compressed the first time, and kept so.
     pub async fn packed(&self, id: &str) -> Result<Image, ImageError> {
-        let turn = self.lock_of(id);
-        let _turn = turn.lock().await;
+        let turn = self.lock_of(id).lock_owned().await;
+        let (images, id) = (self.clone(), id.to_owned());
+        // It outlives a caller that gives up. Otherwise each retry would begin again, beside the abandoned work.
+        let packing = tokio::spawn(async move {
+            let _turn = turn;
+            images.pack(&id).await
+        });
+        packing.await.map_err(|_| ImageError::Interrupted)?
+    }
+
+    async fn pack(&self, id: &str) -> Result<Image, ImageError> {
         let pinned = self.pinned(id)?;
         let image = pinned.image.clone();
         let record = &image.record;

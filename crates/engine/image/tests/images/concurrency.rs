@@ -3,6 +3,7 @@
 use std::fs;
 use std::sync::Barrier;
 use std::thread;
+use std::time::{Duration, Instant};
 
 use serde_json::json;
 use skep_image::{BuiltImage, BuiltLayer, Images, LayerMeasure, Progress};
@@ -137,4 +138,16 @@ async fn an_archive_is_complete_although_its_image_is_compressed_and_removed_mea
         images.load(&archive[..], None, &quiet, &quiet).unwrap(),
         ids
     );
+}
+
+#[tokio::test]
+async fn callers_that_give_up_share_one_compression_which_completes() {
+    let dir = tempfile::tempdir().unwrap();
+    let images = open(dir.path());
+    let image = import(&images, &name("web"), &[("file", &noise(4 << 20))]);
+    let attempt = || tokio::time::timeout(Duration::from_millis(5), images.packed(image.id()));
+    let limit = Instant::now() + Duration::from_secs(120);
+    while attempt().await.map(Result::unwrap).is_err() {
+        assert!(Instant::now() < limit, "the layer is never compressed");
+    }
 }
