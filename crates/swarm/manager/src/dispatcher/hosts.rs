@@ -12,7 +12,7 @@ use std::{
     time::Duration,
 };
 
-use futures::future::select_all;
+use futures::future::{join_all, select_all};
 use skep_async_trait::async_trait;
 use tokio::{
     net::TcpStream,
@@ -23,6 +23,7 @@ use tracing::debug;
 use super::{
     Dispatcher,
     sessions::{STALL, Session},
+    timing::Timing,
 };
 
 /// A port that firewalls between nodes of a swarm let through, also for dockerd. It needs no listener.
@@ -36,7 +37,7 @@ const RESTART_PROBE_PAUSE: Duration = Duration::from_millis(500);
 /// Reaches the hosts of nodes.
 #[async_trait]
 pub trait Hosts: Debug + Send + Sync {
-    /// Whether the kernel at this address answers within this time.
+    /// Whether the kernel at this address answers within this time. The address may have a port.
     async fn answers(&self, address: &str, within: Duration) -> bool;
 }
 
@@ -46,10 +47,10 @@ pub struct NetworkHosts;
 #[async_trait]
 impl Hosts for NetworkHosts {
     async fn answers(&self, address: &str, within: Duration) -> bool {
-        let Ok(address) = address.parse::<IpAddr>() else {
+        let with_port = |ip: IpAddr| SocketAddr::new(ip, PROBED_PORT);
+        let Ok(address) = address.parse().map(with_port).or_else(|_| address.parse()) else {
             return false;
         };
-        let address = SocketAddr::new(address, PROBED_PORT);
         let tries = (0..CONNECTION_TRIES)
             .map(|number| Box::pin(ask(address, within * number / CONNECTION_TRIES)));
         timeout(within, select_all(tries)).await.is_ok()
@@ -109,6 +110,26 @@ pub async fn watch(dispatcher: Arc<Dispatcher>, node: String, address: String, s
             heard = Some(now);
         }
     }
+}
+
+/// For a new leader: finds the managers whose hosts are gone, above all its predecessor. It probes their Raft ports,
+/// which no firewall between managers blocks.
+pub async fn probe_managers(dispatcher: Arc<Dispatcher>) {
+    let timing = Timing::of(dispatcher.store.view().the_cluster().map(|it| &**it));
+    let Some(probe) = timing.probe else { return };
+    let managers = dispatcher.managers.borrow().clone();
+    let others = managers
+        .into_iter()
+        .filter_map(|it| it.peer)
+        .filter(|it| it.node_id != dispatcher.node_id && it.addr.parse::<SocketAddr>().is_ok());
+    let (dispatcher, asked) = (&dispatcher, Instant::now());
+    join_all(others.map(|peer| async move {
+        let answers = dispatcher.hosts.answers(&peer.addr, probe.timeout).await;
+        if !answers && asked.elapsed() <= probe.timeout + STALL {
+            dispatcher.sessions().manager_is_absent(&peer.node_id);
+        }
+    }))
+    .await;
 }
 
 /// Returns when the host of a node has answered, and then no longer does. The node needs no session.

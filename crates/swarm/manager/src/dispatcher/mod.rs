@@ -138,6 +138,10 @@ impl Dispatcher {
             stop.clone()
                 .run_until_cancelled_owned(statuses::run(dispatcher.clone())),
         );
+        if takes_over {
+            let probes = hosts::probe_managers(dispatcher.clone());
+            tasks.spawn(stop.clone().run_until_cancelled_owned(probes));
+        }
         dispatcher
     }
 

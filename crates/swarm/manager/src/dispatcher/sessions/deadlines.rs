@@ -33,7 +33,7 @@ impl Sessions {
                 entry.deadline = entry.deadline.max(now + self.timing.grace);
             }
         }
-        let mut expired = Vec::new();
+        let mut expired = std::mem::take(&mut self.absent);
         let mut has_counted = false;
         while let Some(Reverse((queued, _))) = self.queue.peek()
             && *queued <= now

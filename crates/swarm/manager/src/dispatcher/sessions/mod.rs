@@ -10,7 +10,7 @@
 //! - If the leader itself was held up, nodes get their whole grace period again.
 //! - After a change of leader, nodes of the previous leader get a long period to find the new one.
 //!   Once most have found it, the others get only as long as nodes whose connection ended, counted from the
-//!   last one that arrived.
+//!   last one that arrived. A manager whose host does not answer gets none.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
@@ -81,6 +81,8 @@ pub struct Sessions {
     own: Arc<str>,
     /// Nodes that had a session with the previous leader.
     inherited: InheritedNodes,
+    /// Nodes that are down, which [`Sessions::expire`] has not returned yet.
+    absent: Vec<Arc<str>>,
 }
 
 /// Nodes of the previous leader, after a change of leader.
@@ -121,6 +123,7 @@ impl Sessions {
             timing,
             own: own.into(),
             inherited: InheritedNodes::default(),
+            absent: Vec::new(),
         }
     }
 

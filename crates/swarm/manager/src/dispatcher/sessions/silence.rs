@@ -2,7 +2,7 @@
 
 use tokio::time::Instant;
 
-use super::{Sessions, Timing};
+use super::{Sessions, State, Timing};
 
 impl Sessions {
     /// When the node last called, and the timing that applies. None if this is not its session.
@@ -30,6 +30,18 @@ impl Sessions {
             entry.deadline = entry
                 .deadline
                 .max(entry.called + entry.max_silence(&self.timing));
+        }
+    }
+
+    /// Records that a manager's host has not answered a new leader, which has a quorum and so is not cut off itself.
+    /// The manager is down unless it has registered meanwhile.
+    pub fn manager_is_absent(&mut self, node: &str) {
+        if let Some(entry) = self.nodes.get_mut(node)
+            && entry.session.is_none()
+            && entry.state == State::Up
+        {
+            entry.go_down();
+            self.absent.push(node.into());
         }
     }
 

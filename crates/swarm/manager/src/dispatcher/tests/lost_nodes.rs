@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use skep_objects::swarmkit::node_status;
+use skep_objects::swarmkit::{Peer, node_status};
 use skep_store::CommitError;
 
 use super::Fixture;
@@ -99,4 +99,38 @@ async fn a_node_that_calls_while_its_host_is_asked_is_there() {
     }
     assert_eq!(fixture.state("n1"), node_status::State::Ready);
     fixture.dispatcher.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_leader_does_not_wait_for_a_manager_whose_host_is_gone() {
+    for (is_there, expected) in [
+        (false, node_status::State::Down),
+        (true, node_status::State::Ready),
+    ] {
+        let mut fixture = Fixture::new().await;
+        fixture.register("n1").await;
+        fixture.register("n2").await;
+        fixture.dispatcher.stop().await;
+        fixture.hosts.are_there.store(is_there, Ordering::Relaxed);
+        fixture.managers.send_replace(vec![WeightedPeer {
+            peer: Some(Peer {
+                node_id: "n1".to_owned(),
+                addr: "10.0.0.7:2377".to_owned(),
+            }),
+            weight: 1,
+        }]);
+        fixture.dispatcher = Dispatcher::spawn(
+            fixture.store.clone(),
+            "m2".to_owned(),
+            fixture.managers.subscribe(),
+            fixture.hosts.clone(),
+            Box::new(crate::LeaderServices::default()),
+            skep_plugin::Plugins::default(),
+            true,
+        );
+        tokio::time::sleep(Duration::from_millis(1200)).await;
+        assert_eq!(fixture.state("n1"), expected);
+        assert_eq!(fixture.state("n2"), node_status::State::Ready);
+        fixture.dispatcher.stop().await;
+    }
 }
