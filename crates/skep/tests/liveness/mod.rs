@@ -3,6 +3,7 @@
 
 mod beside_dockerd;
 pub mod follower;
+mod without_quorum;
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;

@@ -38,6 +38,12 @@ pub(crate) struct State {
     pub(crate) withdrawn: BTreeSet<String>,
 }
 
+impl State {
+    pub(crate) fn is_disconnected(&self) -> bool {
+        self.authority == DrainAuthority::Disconnected
+    }
+}
+
 impl DrainGate {
     pub(crate) fn new(deadline: Duration) -> Self {
         Self {

@@ -116,6 +116,11 @@ pub trait Executor: Send + Sync + 'static {
         NetworkEndpoints::default()
     }
 
+    /// The same for all networks.
+    async fn endpoint_tables(&self) -> Vec<NetworkEndpoints> {
+        Vec::new()
+    }
+
     /// Sets the addresses of the stopping tasks to which a reverse proxy has open requests.
     fn set_busy_tasks(&self, _addresses: Vec<String>) {}
 

@@ -28,6 +28,7 @@ mod host_engine;
 mod log_reader;
 mod logs;
 pub mod meter;
+mod peer_probes;
 mod periodic_timer;
 mod phase;
 mod port;

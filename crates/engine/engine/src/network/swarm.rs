@@ -289,6 +289,12 @@ impl Networks {
         .await
     }
 
+    /// The endpoint tables of all networks.
+    #[must_use]
+    pub fn endpoint_tables(&self) -> Vec<skep_v1::NetworkEndpoints> {
+        self.0.net.endpoint_tables()
+    }
+
     /// The endpoint table of a network, as the managers have told it.
     #[must_use]
     pub fn endpoints_of(&self, network_id: &str) -> skep_v1::NetworkEndpoints {

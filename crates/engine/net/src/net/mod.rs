@@ -275,6 +275,11 @@ impl Net {
         self.0.change(|state| state.apply_endpoints(message))
     }
 
+    /// The endpoint tables of all networks.
+    pub fn endpoint_tables(&self) -> Vec<NetworkEndpoints> {
+        self.0.state().swarm.endpoint_tables()
+    }
+
     /// The endpoint table of a network; empty before the managers have sent it.
     pub fn endpoints_of(&self, network_id: &str) -> NetworkEndpoints {
         self.0.state().swarm.endpoints_of(network_id)

@@ -164,6 +164,11 @@ impl SwarmNetworks {
         })
     }
 
+    pub fn endpoint_tables(&self) -> Vec<NetworkEndpoints> {
+        let tables = self.tables.iter();
+        tables.map(|(id, table)| table.to_message(id)).collect()
+    }
+
     /// The endpoint table of a network; empty before the managers have sent it.
     pub fn endpoints_of(&self, network_id: &str) -> NetworkEndpoints {
         let table = self.tables.get(network_id);

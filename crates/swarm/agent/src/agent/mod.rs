@@ -23,6 +23,7 @@ use crate::executor::Executor;
 use crate::gossip::{GossipPart, GossipTask};
 use crate::heard_networks::HeardNetworks;
 use crate::host_engine::HostEngine;
+use crate::peer_probes;
 use crate::port::NodePort;
 use crate::presence::Presences;
 use crate::prober::Prober;
@@ -111,6 +112,7 @@ impl Agent {
             heard: HeardNetworks::default(),
             sources: TableSources::default(),
             names: SharedNames::default(),
+            excluded: Arc::default(),
         };
         let node = saved.node.clone();
         let worker = Worker::resume(Arc::clone(&config.executor), shared, saved).await;
@@ -130,6 +132,7 @@ impl Agent {
             port,
         });
         let stop = CancellationToken::new();
+        let probes = peer_probes::run(Arc::clone(&worker), services.clone());
         let sessions = Sessions {
             identity: config.identity,
             remotes: config.remotes,
@@ -144,6 +147,7 @@ impl Agent {
             state: sender,
         };
         let sessions = tokio::spawn(sessions.run(stop.clone()));
+        tokio::spawn(stop.clone().run_until_cancelled_owned(probes));
         Ok(Self {
             worker,
             state,

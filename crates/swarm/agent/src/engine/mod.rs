@@ -233,6 +233,12 @@ impl Executor for EngineExecutor {
         read.await.unwrap_or_default()
     }
 
+    async fn endpoint_tables(&self) -> Vec<NetworkEndpoints> {
+        let host = self.host.clone();
+        let read = tokio::task::spawn_blocking(move || host.engine.networks().endpoint_tables());
+        read.await.unwrap_or_default()
+    }
+
     async fn apply_endpoints(&self, message: &EndpointsMessage) -> Result<(), TaskError> {
         let applied = self.host.engine.networks().apply_endpoints(message).await;
         applied.map_err(|e| TaskError::Temporary(e.to_string()))

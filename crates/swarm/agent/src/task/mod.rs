@@ -3,9 +3,11 @@
 
 mod handle;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
+use parking_lot::Mutex;
 use skep_objects::swarmkit::task_status::RuntimeStatus as WireRuntimeStatus;
 use skep_objects::swarmkit::{Task, TaskState, TaskStatus};
 use skep_objects::timestamp::timestamp;
@@ -38,6 +40,8 @@ pub(crate) struct NodeContext {
     pub(crate) sources: TableSources,
     pub(crate) heard: HeardNetworks,
     pub(crate) names: SharedNames,
+    /// The ids of other nodes' tasks that this node has taken out of rotation by itself.
+    pub(crate) excluded: Arc<Mutex<BTreeSet<String>>>,
 }
 
 /// Stops an unhealthy container. This counts as a failure, whatever the exit code.
