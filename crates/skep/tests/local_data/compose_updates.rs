@@ -95,9 +95,14 @@ fn a_project_in_docker_s_format_keeps_its_data_and_gets_its_files() {
     let log = skep(manager, "service exec shop_web cat /uploads/log");
     assert_eq!(log, "1122");
 
-    let second = line("staging");
-    let refusal = manager.skep(&Vec::from_iter(second.split(' '))).refused();
-    assert!(refusal.contains("the data of shop_web"), "{refusal}");
+    // The second is a setting for a swarm, so that file is no Compose project.
+    for setting in ["replicas: 2", "update_config: {delay: 1s}"] {
+        let text = fs::read_to_string(&file).unwrap();
+        fs::write(&file, text.replace("replicas: 2", setting)).unwrap();
+        let second = line("staging");
+        let refusal = manager.skep(&Vec::from_iter(second.split(' '))).refused();
+        assert!(refusal.contains("the data of shop_web"), "{refusal}");
+    }
 
     let db = "{image: 'declares:1', command: sleep 10003, stop_signal: KILL}";
     fs::write(&file, format!("version: '3.8'\nservices: {{db: {db}}}")).unwrap();

@@ -70,6 +70,8 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
         let warnings =
             add_compose_labels(context, name, loaded.dialect, &mut stack, &labelled).await?;
         warnings.iter().for_each(|it| eprintln!("{it}"));
+    } else {
+        super::compose_defaults::refuse_shared_data(context, name, &stack, &labelled).await?;
     }
     for spec in &stack.services {
         crate::cmd::manager_support::check_service(context, spec).await?;

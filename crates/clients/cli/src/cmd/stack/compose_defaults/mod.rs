@@ -34,11 +34,22 @@ pub(super) async fn add(
     let nodes: Vec<Node> = get(&context.client, "/nodes").await?;
     let local = local_services::find(context, name, stack, running, nodes.len()).await?;
     let warnings = apply(name, dialect, stack, running, &nodes, &local)?;
-    if project_paths::adds_writer(stack, running) {
-        let all = super::remove::list(context, "/services", "{}").await?;
-        project_paths::refuse_second_stack(name, stack, running, &all)?;
-    }
+    refuse_shared_data(context, name, stack, running).await?;
     Ok(warnings)
+}
+
+/// Refuses a new service that would write to another stack's data, if one of the two is part of a Compose project.
+pub(super) async fn refuse_shared_data(
+    context: &Context,
+    name: &str,
+    stack: &Stack,
+    running: &[Value],
+) -> Result<(), CliError> {
+    if !project_paths::adds_writer(stack, running) {
+        return Ok(());
+    }
+    let all = super::remove::list(context, "/services", "{}").await?;
+    project_paths::refuse_second_stack(name, stack, running, &all)
 }
 
 fn apply(

@@ -100,6 +100,7 @@ pub(super) fn refuse_second_stack(
             let stack = other["Labels"][NAMESPACE_LABEL].as_str();
             let has_name = stack.is_some_and(|it| text(other, "/Name").strip_prefix(it) == suffix);
             stack != Some(name)
+                && (is_enabled(spec) || is_enabled(other))
                 && (has_name || repository(other) == repository(spec))
                 && mounts(other).any(|it| it["Source"] == source && it["ReadOnly"] != true)
         };
@@ -121,7 +122,7 @@ fn new_writers<'a>(
     running: &'a [Value],
 ) -> impl Iterator<Item = (&'a Value, &'a str)> {
     let new = stack.services.iter();
-    new.filter(|it| is_enabled(it) && current(it, running).is_none())
+    new.filter(|it| current(it, running).is_none())
         .flat_map(|spec| mounts(spec).map(move |it| (spec, it)))
         .filter(|(_, mount)| mount["ReadOnly"] != true)
         .map(|(spec, mount)| (spec, text(mount, "/Source")))

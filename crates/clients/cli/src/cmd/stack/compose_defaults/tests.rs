@@ -149,11 +149,17 @@ fn a_second_stack_from_one_directory_is_refused_if_it_would_write_the_same_data(
         ("./conf:/conf", "prod_a", "x", false),
         (&absolute, "prod_a", "x", false),
     ] {
-        let (stack, _) = deploy(dir.path(), &format!("volumes: ['{mount}']"), &[]).unwrap();
+        let (mut stack, _) = deploy(dir.path(), &format!("volumes: ['{mount}']"), &[]).unwrap();
         let mut spec = stack.services[0].clone();
         (spec["Name"], spec["Labels"][NAMESPACE_LABEL]) = (other.into(), "prod".into());
         spec["TaskTemplate"]["ContainerSpec"]["Image"] = image.into();
-        let result = project_paths::refuse_second_stack("s", &stack, &[], &[json!({"Spec": spec})]);
-        assert_eq!(result.is_err(), is_refused, "{mount} {other}");
+        for (own, theirs) in [(true, true), (true, false), (false, true), (false, false)] {
+            stack.services[0]["Labels"][COMPOSE_LABEL] = own.to_string().into();
+            spec["Labels"][COMPOSE_LABEL] = theirs.to_string().into();
+            let all = [json!({"Spec": spec})];
+            let result = project_paths::refuse_second_stack("s", &stack, &[], &all);
+            let expected = is_refused && (own || theirs);
+            assert_eq!(result.is_err(), expected, "{mount} {other} {own} {theirs}");
+        }
     }
 }
