@@ -14,6 +14,7 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::warn;
 
+use crate::drain::State;
 use crate::port::PORT;
 use crate::service::RunningServices;
 use crate::table_source::TableSource;
@@ -21,8 +22,9 @@ use crate::worker::Worker;
 
 /// Before each round. Most elections take less.
 const ROUND_PAUSE: Duration = Duration::from_secs(1);
-/// Between two probes, so that a large swarm that has lost its leader gets little extra load.
-const PROBE_PAUSE: Duration = Duration::from_millis(100);
+/// Between two probes of the whole swarm. All nodes lose their leader at once, often through overload, and a probe may
+/// cost every host an ARP broadcast.
+const SWARM_PROBE_PAUSE: Duration = Duration::from_millis(20);
 /// Enough for the kernel to repeat a lost SYN.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(1500);
 
@@ -33,14 +35,17 @@ pub(crate) async fn run(worker: Arc<Worker>, services: RunningServices) {
     while managers.wait_for(|it| it.is_disconnected()).await.is_ok() {
         sleep(ROUND_PAUSE).await;
         // With dockerd's managers, the gossip finds dead nodes.
-        let is_due =
-            || managers.borrow().is_disconnected() && *source.borrow() != TableSource::Gossip;
-        if !is_due() {
+        let is_due = |it: &State| it.is_disconnected() && *source.borrow() != TableSource::Gossip;
+        if !is_due(&managers.borrow()) {
             continue;
         }
-        let absent = absent_hosts(&executor.endpoint_tables().await).await;
+        let tables = executor.endpoint_tables().await;
+        let absent = tokio::select! {
+            absent = absent_hosts(&tables) => absent,
+            _ = managers.wait_for(|it| !it.is_disconnected()) => continue,
+        };
         let _writer = shared.names.lock().await;
-        if !is_due() {
+        if !is_due(&managers.borrow()) {
             continue;
         }
         let tables = executor.endpoint_tables().await;
@@ -64,12 +69,20 @@ pub(crate) async fn run(worker: Arc<Worker>, services: RunningServices) {
 async fn absent_hosts(tables: &[NetworkEndpoints]) -> BTreeSet<String> {
     let tasks = tables.iter().flat_map(|it| &it.set_tasks);
     let hosts = BTreeSet::from_iter(tasks.map(|it| it.node_addr.as_str()));
-    let probes = (0..).zip(hosts).map(|(number, host)| async move {
+    let probes = schedule(hosts.len()).zip(hosts);
+    let probes = probes.map(|(delay, host)| async move {
         let address = host.parse().ok()?;
-        sleep(PROBE_PAUSE * number).await;
+        sleep(delay).await;
         is_absent(address).await.then(|| host.to_owned())
     });
     join_all(probes).await.into_iter().flatten().collect()
+}
+
+/// The times of a node's probes in a round. The random start keeps the nodes from probing in step.
+fn schedule(hosts: usize) -> impl Iterator<Item = Duration> {
+    let pause = SWARM_PROBE_PAUSE.mul_f64(hosts as f64);
+    let start = pause.mul_f64(rand::random());
+    (0..).map(move |number| start + pause * number)
 }
 
 /// A refusal is an answer too. A timeout that comes late shows only that this host was stalled.
@@ -118,6 +131,16 @@ fn changes(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_probe_rate_of_a_swarm_does_not_grow_with_it() {
+        let period = Duration::from_secs(6);
+        for hosts in [3, 15, 150, 300] {
+            let of_node = || schedule(hosts).take_while(|it| *it < period).count();
+            let probes: usize = (0..hosts).map(|_| of_node()).sum();
+            assert_eq!(probes, 300, "{hosts}");
+        }
+    }
 
     #[test]
     fn tasks_leave_and_return_with_their_hosts_but_a_service_keeps_its_last_ones() {
