@@ -18,10 +18,13 @@ use crate::{control::ControlServer, metrics::Counters, raft::Quorum};
 
 /// The service's name in the protocol.
 const SERVICE_NAME: &str = "docker.swarmkit.v1.Control";
-/// Tries for a request that reaches no leader.
-const MAX_TRIES: usize = 6;
-/// The pause after the first try. It doubles, so that the tries outlast an election timeout.
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// How long a request that reaches no leader is repeated. A follower that has seen delays forwards to a former leader for
+/// up to 20 s.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(25);
+/// The same if this manager's disk is full, because it then learns of no new leader.
+const FULL_DISK_RETRY_TIMEOUT: Duration = Duration::from_secs(3);
+const FIRST_RETRY_PAUSE: Duration = Duration::from_millis(100);
+const MAX_RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// How long requests keep waiting after the first one has found no leader.
 const STALL_TOLERANCE: Duration = Duration::from_secs(10);
@@ -56,6 +59,11 @@ impl ForwardingControl {
             quorum,
             counters,
         }
+    }
+
+    fn retry_timeout(&self) -> Duration {
+        let problem = self.quorum.disk_problem();
+        problem.map_or(RETRY_TIMEOUT, |_| FULL_DISK_RETRY_TIMEOUT)
     }
 
     /// Replaces the error if this manager's disk is full. Such a manager does not hear of
@@ -147,10 +155,10 @@ impl ForwardingControl {
     {
         Box::pin(async move {
             let _timer = Timer(&self.counters, Instant::now());
-            let (mut failed, mut backoff) = (false, Backoff::polling(RETRY_PAUSE, Duration::MAX));
-            let mut may_be_applied = false;
-            for tries_left in (0..MAX_TRIES).rev() {
-                let leader = match self.leader(method, failed).await {
+            let mut backoff = Backoff::polling(FIRST_RETRY_PAUSE, MAX_RETRY_PAUSE);
+            let (mut failed_at, mut may_be_applied) = (None::<Instant>, false);
+            loop {
+                let leader = match self.leader(method, failed_at.is_some()).await {
                     Ok(found) => found,
                     Err(_) if is_answered_here(method, &self.quorum) => {
                         return answer_here(&self.here, Request::new(message)).await;
@@ -170,9 +178,10 @@ impl ForwardingControl {
                 };
                 let is_unknown = answer.as_ref().is_err_and(is_outcome_unknown);
                 may_be_applied |= is_unknown && !is_read(method);
+                let has_time = failed_at.is_none_or(|it| it.elapsed() < self.retry_timeout());
                 match answer {
-                    Err(status) if tries_left > 0 && (is_unknown || was_not_taken(&status)) => {
-                        failed = true;
+                    Err(status) if has_time && (is_unknown || was_not_taken(&status)) => {
+                        failed_at.get_or_insert_with(Instant::now);
                         tokio::time::sleep(backoff.next_delay()).await;
                     }
                     Err(_) if may_be_applied => return Err(unanswered(method)),
@@ -182,7 +191,6 @@ impl ForwardingControl {
                     answer => return answer,
                 }
             }
-            Err(Status::unavailable("no leader could be reached"))
         })
     }
 }

@@ -71,6 +71,10 @@ impl Consensus {
         }
         if !is_followed {
             self.become_follower(self.term, None);
+            // The others may only be slow. A pre-vote disturbs no other leader, so it need not wait for a timeout.
+            if self.config.pre_vote {
+                self.elapsed = self.timeout;
+            }
         }
     }
 

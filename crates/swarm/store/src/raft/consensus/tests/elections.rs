@@ -257,8 +257,27 @@ fn a_leader_that_nobody_answers_steps_down() {
         quorum.tick(&[1]);
         quorum.talk_but(|message| message.to() == 1);
     }
-    assert_eq!(quorum.at(1).status().role, Role::Follower);
+    assert!(!is_leader(quorum.at(1)));
     assert_eq!(quorum.at(1).status().leader, None);
+}
+
+#[test]
+fn a_leader_that_stepped_down_leads_again_as_soon_as_the_others_respond() {
+    let mut quorum = Quorum::of_logs(&[&[1], &[1], &[1]]);
+    stand(quorum.at(1));
+    quorum.talk();
+    // The followers have seen delays, so they would wait for long.
+    for id in [2, 3] {
+        quorum.at(id).set_election_ticks(10 * ELECTION_TICKS);
+    }
+    quorum.at(1).set_pre_vote(true);
+    while is_leader(quorum.at(1)) {
+        quorum.tick(&[1, 2, 3]);
+        quorum.talk_but(|message| message.from() == 1);
+    }
+    quorum.tick(&[1]);
+    quorum.talk();
+    assert!(is_leader(quorum.at(1)));
 }
 
 #[test]
