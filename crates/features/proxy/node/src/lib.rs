@@ -224,6 +224,10 @@ impl ReverseProxy {
         state: FrontState,
         mut undecodable: Option<Degradation>,
     ) -> Option<Degradation> {
+        if !state.busy_tasks.is_empty() {
+            let tasks = state.busy_tasks.iter().filter_map(|it| it.parse().ok());
+            self.send(Update::Draining(tasks.collect()));
+        }
         self.executor.set_busy_tasks(state.busy_tasks);
         if let Some(certificates) = state.certificates {
             let all = certificates.all.into_iter().map(certificate);

@@ -34,6 +34,8 @@ pub enum Command {
         service: String,
         tasks: BTreeSet<SocketAddr>,
     },
+    /// The tasks that are out of rotation and have open requests on any node.
+    Draining(BTreeSet<IpAddr>),
     Certificates(Vec<Certificate>),
     /// Serves this port; its listener is passed with the message.
     Open(u16),

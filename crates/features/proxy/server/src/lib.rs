@@ -10,7 +10,7 @@
 //! - `worker`, `connection` - one thread with its connections; `proxy_header`, `rewound` - what comes before HTTP.
 //! - `requests` - HTTP on one connection; `exchange` - one request; `streams` - what is not HTTP.
 //! - `proxy` - forwarding to a service's tasks.
-//! - `shared` - the table, ready to be used; `services`, `routes`, `certificates` - its parts.
+//! - `shared` - the table, ready to be used; `services`, `last_tasks`, `routes`, `certificates` - its parts.
 //! - `failure` - why a request got no response.
 //! - `responses` - what middlewares do to a response.
 //! - `response_body`, `record`, `metrics`, `pool`, `http2_connection`, `request_body`, `trust`, `idle`
@@ -29,6 +29,7 @@ mod health;
 mod health_checks;
 mod http2_connection;
 mod idle;
+mod last_tasks;
 mod metrics;
 mod pool;
 mod process;

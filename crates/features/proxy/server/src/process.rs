@@ -163,6 +163,11 @@ impl Controller {
         match command {
             Command::Table(table) => self.shared.set_table(*table),
             Command::Tasks { service, tasks } => self.shared.set_tasks(&service, &tasks),
+            Command::Draining(tasks) => {
+                let serving = self.shared.serving();
+                let services = serving.services.values();
+                services.for_each(|it| it.note_draining(&tasks));
+            }
             Command::Certificates(certificates) => self.shared.set_certificates(&certificates),
             Command::Log => {
                 let missing = || io::Error::other("the command has no file descriptor for the log");

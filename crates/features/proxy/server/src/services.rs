@@ -1,6 +1,6 @@
 //! Load balancing: picks a service's next task, and skips failing ones.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr, TcpStream};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -13,6 +13,7 @@ use skep_middleware::table;
 use tokio::sync::Notify;
 
 use crate::health::Health;
+use crate::last_tasks::LastTasks;
 use crate::metrics::Metrics;
 use crate::pool::Upstream;
 
@@ -33,6 +34,7 @@ pub(crate) struct Service {
     tasks: ArcSwap<Vec<Task>>,
     /// [`Task::in_use`] of the current tasks, and of former ones with open requests.
     in_use: Mutex<HashMap<SocketAddr, Weak<()>>>,
+    last_tasks: Mutex<LastTasks>,
     turn: AtomicUsize,
     task_added_at: Mutex<Option<Instant>>,
     changed: Notify,
@@ -71,6 +73,7 @@ impl Service {
             metrics,
             tasks: ArcSwap::default(),
             in_use: Mutex::default(),
+            last_tasks: Mutex::default(),
             turn: AtomicUsize::new(0),
             task_added_at: Mutex::default(),
             changed: Notify::new(),
@@ -108,21 +111,27 @@ impl Service {
         if !tasks.iter().all(|it| self.has_task(it.upstream.address)) {
             *self.task_added_at.lock() = Some(Instant::now());
         }
+        let addresses = tasks.iter().map(|it| it.upstream.address.ip());
+        self.last_tasks.lock().set(addresses.collect());
         self.tasks.store(Arc::new(tasks));
         self.changed.notify_waiters();
     }
 
-    /// Former tasks with open requests. None if no task is left: its successor may wait for its end, and so would all new
-    /// requests.
+    /// Former tasks with open requests.
     pub fn busy_tasks(&self) -> Vec<IpAddr> {
         let mut in_use = self.in_use.lock();
         in_use.retain(|_, it| it.strong_count() > 0);
         let current = self.tasks.load().len();
-        if current == 0 || current == in_use.len() {
+        if current == in_use.len() || self.last_tasks.lock().is_overdue() {
             return Vec::new();
         }
         let former = in_use.keys().filter(|it| !self.has_task(**it));
         former.map(SocketAddr::ip).collect()
+    }
+
+    /// Takes note of the tasks that any node's proxy reports as busy.
+    pub fn note_draining(&self, tasks: &BTreeSet<IpAddr>) {
+        self.last_tasks.lock().note_draining(tasks);
     }
 
     pub fn has_task(&self, address: SocketAddr) -> bool {
@@ -164,8 +173,17 @@ impl Service {
                 changed.await;
             }
         };
-        let waited = tokio::time::timeout(TASK_WAIT_TIMEOUT, come).await;
-        waited.unwrap_or(Wait::TooLong)
+        let timeout = async {
+            tokio::time::sleep(TASK_WAIT_TIMEOUT).await;
+            let drained = self.last_tasks.lock().drain_deadline();
+            if let Some(drained) = drained {
+                tokio::time::sleep_until(drained + TASK_WAIT_TIMEOUT).await;
+            }
+        };
+        tokio::select! {
+            waited = come => waited,
+            () = timeout => Wait::TooLong,
+        }
     }
 
     pub fn note_unreachable(&self) {

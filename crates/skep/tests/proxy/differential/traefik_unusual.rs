@@ -47,7 +47,7 @@ fn unusual_messages_pass_as_in_traefik_and_open_requests_outlast_an_update() {
     skep(host, "swarm update --http-labels traefik --acme-server off");
     let create = format!(
         "service create -q --name app --network front --constraint node.hostname=={} \
-         --stop-signal KILL --stop-grace-period 30s --update-order start-first \
+         --stop-signal KILL --stop-grace-period 30s \
          --label traefik.enable=true --label traefik.http.routers.app.rule=Host(`a.test`) \
          --label traefik.http.services.app.loadbalancer.server.port=7000 web",
         host.name

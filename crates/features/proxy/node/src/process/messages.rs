@@ -1,7 +1,7 @@
 //! The input and the output of the thread that manages the proxy process.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use skep_middleware::table::{Certificate, Table};
 use tokio::sync::oneshot;
@@ -14,6 +14,8 @@ pub(crate) enum Update {
         service: String,
         tasks: BTreeSet<SocketAddr>,
     },
+    /// The tasks that are out of rotation and have open requests on any node.
+    Draining(BTreeSet<IpAddr>),
     /// The ids of the services behind each backend.
     Services(BTreeMap<String, Vec<String>>),
     Certificates(Vec<Certificate>),
@@ -27,6 +29,15 @@ pub(crate) enum Update {
     Close(oneshot::Sender<()>),
     /// The process may have exited.
     Check,
+}
+
+/// Updates that the process has not received yet.
+#[derive(Debug, Default)]
+pub(super) struct Pending {
+    pub table: bool,
+    pub certificates: bool,
+    pub tasks: BTreeMap<String, BTreeSet<SocketAddr>>,
+    pub draining: Option<BTreeSet<IpAddr>>,
 }
 
 /// The result of applying the managers' state to the reverse proxy.

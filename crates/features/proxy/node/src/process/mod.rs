@@ -5,7 +5,6 @@ mod messages;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::sync::{Arc, Weak};
@@ -17,6 +16,7 @@ use skep_supervisor::process::{ExitWatch, Restarts};
 use skep_supervisor::{Degradation, StatusHandle};
 use tokio::sync::{oneshot, watch};
 
+use self::messages::Pending;
 pub(super) use self::messages::{Served, Update};
 use super::access_log::AccessLog;
 use super::failed_routes::FailedRoutes;
@@ -100,15 +100,7 @@ struct ProxyProcess {
     restarts: Restarts,
     /// Wakes this thread. Weak, because the thread ends with the last sender.
     sender: Weak<mpsc::Sender<Update>>,
-    /// Updates that the process has not received yet.
     pending: Pending,
-}
-
-#[derive(Debug, Default)]
-struct Pending {
-    table: bool,
-    certificates: bool,
-    tasks: BTreeMap<String, BTreeSet<SocketAddr>>,
 }
 
 impl ProxyProcess {
@@ -232,6 +224,7 @@ impl ProxyProcess {
                 }
                 self.pending.tasks.insert(service, tasks);
             }
+            Update::Draining(tasks) => self.pending.draining = Some(tasks),
             Update::Services(services) => self.failed_routes.services = services,
             Update::Certificates(certificates) => {
                 self.certificates = Some(certificates);
@@ -290,6 +283,9 @@ impl ProxyProcess {
         }
         for (service, tasks) in std::mem::take(&mut self.pending.tasks) {
             control.send(&Command::Tasks { service, tasks })?;
+        }
+        if let Some(tasks) = self.pending.draining.take() {
+            control.send(&Command::Draining(tasks))?;
         }
         if is_new {
             // Not earlier: the table may take longer than the two processes overlap.

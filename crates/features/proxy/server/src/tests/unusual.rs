@@ -90,7 +90,7 @@ async fn a_former_task_is_busy_until_its_response_ends_or_becomes_a_stream() {
         let busy = || proxy.shared.serving().services["a"].busy_tasks().len();
         assert_eq!(busy(), 0);
         proxy.shared.set_tasks("a", &BTreeSet::new());
-        assert_eq!(busy(), 0, "the last task is not waited for");
+        assert_eq!(busy(), 1, "the last task is waited for too");
         proxy.shared.set_tasks("a", &BTreeSet::from([echo().await]));
         assert_eq!(busy(), 1);
         write(&mut task, &format!("HTTP/1.1 {head}{END}")).await;
