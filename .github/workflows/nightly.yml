@@ -16,6 +16,8 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+          # The upgrade test builds the previous release.
+          fetch-depth: 0
       - uses: ./.github/actions/setup
       - run: sudo --preserve-env env "PATH=$PATH" cargo xtask full
 

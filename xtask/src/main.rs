@@ -10,6 +10,7 @@ mod fuzz;
 mod package;
 mod packages;
 mod release;
+mod released;
 mod sim;
 mod soak;
 mod suite;

@@ -14,7 +14,7 @@ use self::nextest::{Nextest, Tier};
 use self::selection::Selection;
 use crate::command::{cargo, run};
 use crate::compiler::{self, LINTED_VERSION, Purpose};
-use crate::{arm, checks, tools};
+use crate::{arm, checks, released, tools};
 
 pub fn quick(args: &[String]) -> Result<()> {
     run_part(Tier::Test, args)
@@ -25,6 +25,9 @@ pub fn test() -> Result<()> {
 }
 
 pub fn full(args: &[String]) -> Result<()> {
+    if args.last().is_none_or(|it| it.contains("upgrade")) {
+        released::build(released::PREVIEW_4)?;
+    }
     if !args.is_empty() {
         return run_part(Tier::Full, args);
     }

@@ -1,9 +1,9 @@
 //! What a release stored is opened by today's program, and what it offered is offered: `tests/released`
 //! has a data root that the release filled, its answers about all that is in there, and the list.
 
-mod features;
+pub mod features;
 mod offers;
-mod record;
+pub mod record;
 mod record_store;
 mod same;
 mod store;

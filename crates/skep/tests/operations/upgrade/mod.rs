@@ -1,6 +1,9 @@
 //! `swarm upgrade`, on nodes without a service manager.
 
+mod preview_4;
+
 use std::net::SocketAddr;
+use std::path::Path;
 
 use skep_testkit::{Cluster, Host, Load, eventually, ssh};
 
@@ -29,6 +32,29 @@ fn cluster_with_tasks() -> (Cluster, String) {
     .ok();
     let tasks = sh(host, TASKS).ok();
     (cluster, tasks)
+}
+
+fn enable_autolock(cluster: &Cluster) {
+    let host = &cluster.hosts[0];
+    sh(host, "skep swarm update --autolock").ok();
+    for manager in &cluster.hosts[..3] {
+        let key = manager
+            .data_root()
+            .join("swarm/certificates/swarm-node.key");
+        await_text(host, &format!("cat {}", key.display()), "ENCRYPTED");
+    }
+}
+
+/// Waits until all hosts answer HTTP on this port. Returns the addresses.
+fn await_port(cluster: &Cluster, client: &Path, port: u16) -> Vec<SocketAddr> {
+    let hosts = cluster.hosts.iter();
+    let addresses = Vec::from_iter(hosts.map(|it| SocketAddr::from((it.address, port))));
+    for address in &addresses {
+        eventually("the site answers", || {
+            skep_testkit::get_in(client, *address, "/").map_err(|it| it.to_string())
+        });
+    }
+    addresses
 }
 
 /// Upgrades to a script that runs `fault` in place of the daemon.
@@ -112,28 +138,9 @@ fn managers_with_autolock_are_unlocked_and_no_request_fails() {
     let (mut cluster, before) = cluster_with_tasks();
     let (host, (client, _)) = (&cluster.hosts[0], cluster.make_client().unwrap());
     let site = "skep $create -q --name site -p 8080:80 --mode global box:1 httpd -f -h /out";
-    sh(
-        host,
-        &format!("echo >index.html; {site}; skep swarm update --autolock"),
-    )
-    .ok();
-    for manager in &cluster.hosts[..3] {
-        let key = manager
-            .data_root()
-            .join("swarm/certificates/swarm-node.key");
-        await_text(host, &format!("cat {}", key.display()), "ENCRYPTED");
-    }
-    let addresses = Vec::from_iter(
-        cluster
-            .hosts
-            .iter()
-            .map(|it| SocketAddr::from((it.address, 8080))),
-    );
-    for address in &addresses {
-        eventually("the site answers", || {
-            skep_testkit::get_in(&client, *address, "/").map_err(|it| it.to_string())
-        });
-    }
+    sh(host, &format!("echo >index.html; {site}")).ok();
+    enable_autolock(&cluster);
+    let addresses = await_port(&cluster, &client, 8080);
     let path = ssh::install(cluster.dir(), PROGRAM.as_ref()).unwrap();
     let upgrade = format!("{path}; skep swarm upgrade --monitor 0s --ssh host2=ssh://host2");
     sh(host, &format!("strip -o next {PROGRAM}")).ok();
