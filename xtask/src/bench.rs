@@ -13,6 +13,7 @@ const BENCHES: &[(&str, &str, &str, &str)] = &[
     ("build", "skep-bench", "--bin", "builds"),
     ("adopt", "skep-bench", "--bin", "adopt"),
     ("cluster", "skep-bench", "--bin", "cluster"),
+    ("peers", "skep-bench", "--bin", "peers"),
     ("stacks", "skep-bench", "--bin", "stacks"),
     ("scale", "skep-bench", "--bin", "scale"),
     ("idle", "skep-bench", "--bin", "idle"),
@@ -57,6 +58,9 @@ pub fn run(names: &[String]) -> Result<()> {
     run_command(&mut build)?;
     if chosen.iter().any(|it| !WITHOUT_TOOLS.contains(&it.0)) {
         tools::install_with_newest()?;
+    }
+    if is_chosen("peers") {
+        tools::install_peers()?;
     }
     if is_chosen("move") {
         tools::install_rsync()?;

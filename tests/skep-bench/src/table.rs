@@ -78,7 +78,10 @@ impl Figures {
 pub fn print(ours: &Figures, peer: Result<&Figures, &str>) {
     println!(
         "{:<48} {:>14} {:>14} {:>8}",
-        "what", "skep", "dockerd", "ratio"
+        "what",
+        "skep",
+        peer.map_or("dockerd", |it| it.side),
+        "ratio"
     );
     for row in &ours.rows {
         let (theirs, ratio) = match peer.map(|peer| peer.get(&row.what)) {

@@ -68,6 +68,15 @@ pub fn install_rsync() -> Result<()> {
     })
 }
 
+/// Installs Nomad and Podman, which only a benchmark uses. Call it after [`install`].
+pub fn install_peers() -> Result<()> {
+    let packages = ["nomad==1.11.3", "podman==5.8.2"];
+    let _lock = lock()?;
+    step("peers", &packages.join(" "), || {
+        namespace::within(|| programs::install_from_conda("peers", &packages))
+    })
+}
+
 /// A path below [`PREFIX`], as it is in the namespace.
 pub fn path(name: &str) -> PathBuf {
     Path::new(PREFIX).join(name)

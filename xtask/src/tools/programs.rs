@@ -86,16 +86,12 @@ pub fn versions() -> String {
 }
 
 pub fn install() -> Result<()> {
-    for directory in ["clients", "conda", "bin", "download"] {
+    for directory in ["clients", "bin", "download"] {
         remove_if_present(&path(directory))?;
     }
     install_from_pypi()?;
-    run(command(path("clients/bin/python"))
-        .args(["-c", CONDA_INSTALL])
-        .arg(path("conda"))
-        .args(CONDA)
-        .arg(format!("cargo-nextest=={NEXTEST_VERSION}"))
-        .env("RATTLER_CACHE_DIR", path("download")))?;
+    let nextest = format!("cargo-nextest=={NEXTEST_VERSION}");
+    install_from_conda("conda", &[&CONDA[..], &[&nextest]].concat())?;
     fs::create_dir_all(path("bin"))?;
     for name in IN_PATH {
         std::os::unix::fs::symlink(path("conda/bin").join(name), path("bin").join(name))?;
@@ -112,6 +108,17 @@ pub fn install() -> Result<()> {
         .arg("--prefix")
         .arg(path("clients"))
         .env("npm_config_cache", path("download")))?;
+    remove_if_present(&path("download"))
+}
+
+/// Needs the programs from PyPI.
+pub fn install_from_conda(directory: &str, packages: &[&str]) -> Result<()> {
+    remove_if_present(&path(directory))?;
+    run(command(path("clients/bin/python"))
+        .args(["-c", CONDA_INSTALL])
+        .arg(path(directory))
+        .args(packages)
+        .env("RATTLER_CACHE_DIR", path("download")))?;
     remove_if_present(&path("download"))
 }
 
