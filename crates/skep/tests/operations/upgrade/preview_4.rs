@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
+use std::time::Duration;
 
 use skep_testkit::database::{self, Writers};
-use skep_testkit::{Cluster, Host, Load, eventually, images, ssh};
+use skep_testkit::{Cluster, Host, Load, eventually, eventually_within, images, ssh};
 
 use super::{await_port, enable_autolock};
 use crate::operations::{PROGRAM, assert_has, await_text, runs, sh};
@@ -18,6 +19,9 @@ const OLD: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
     "/../../target/0f2f22c3/target/x86_64-unknown-linux-gnu/debug/skep"
 );
+
+/// Unoptimised daemons under load send an unoptimised program to five nodes.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(400);
 
 /// In Docker's format.
 const SHOP: &str = "
@@ -126,23 +130,26 @@ fn swarm_in_use() -> Cluster {
     cluster
 }
 
-/// Runs the command in the background, with its output and exit code in `upgrade.log`. Waits until so many nodes have the file.
-fn start_upgrade(cluster: &Cluster, monitor: &str, nodes: usize) {
+/// Runs the command in the background, with its output and exit code in `upgrade.log`. Waits until all nodes have the file.
+fn start_upgrade(cluster: &Cluster, monitor: &str) {
     let path = ssh::install(cluster.dir(), PROGRAM.as_ref()).unwrap();
     let servers = [1, 3].map(|it| format!("--ssh host{it}=ssh://host{it}"));
     let upgrade = format!("skep swarm upgrade {} {monitor} next", servers.join(" "));
-    let line = format!("{path}; (set +e; {upgrade}; echo code $?) >upgrade.log 2>&1 &");
+    let background = format!("(set +e; {upgrade}; echo code $?) >upgrade.log 2>&1 &");
+    let line = format!("{path}; rm -f upgrade.log; {background}");
     sh(&cluster.hosts[1], &line).ok();
-    for node in 1..=nodes {
-        let ready = format!("grep 'ready for' upgrade.log | sed -n {node}p");
-        await_text(&cluster.hosts[1], &ready, "ready");
-    }
+    let log = eventually_within(TRANSFER_TIMEOUT, "all nodes have the file", || {
+        let log = fs::read_to_string(cluster.dir().join("out/upgrade.log")).unwrap_or_default();
+        let is_over = log.contains("restarting") || log.contains("code ");
+        is_over.then(|| log.clone()).ok_or(log)
+    });
+    assert_has(&log, "restarting");
 }
 
 /// Kills the new daemon of the second follower, while the command monitors it.
 fn upgrade_halfway(cluster: &Cluster) {
     let host = &cluster.hosts[1];
-    start_upgrade(cluster, "--monitor 5s", 5);
+    start_upgrade(cluster, "--monitor 5s");
     for node in 1..=4 {
         await_text(host, "cat upgrade.log", &format!("(node {node} of 5)"));
     }
@@ -203,7 +210,7 @@ fn upgrade_under_load(has_autolock: bool) {
     }
 
     upgrade_halfway(&cluster);
-    start_upgrade(&cluster, "--monitor 1s", 2);
+    start_upgrade(&cluster, "--monitor 1s");
     for line in ["(node 2 of 2)", "Nodes upgraded: 2", "code 0"] {
         await_text(host, "cat upgrade.log", line);
     }
