@@ -13,6 +13,8 @@ use crate::swarmkit::SecretReference;
 use crate::swarmkit::secret_reference::Target;
 
 pub const PREFIX: &str = "project://";
+/// How the warning of a task begins whose node has kept other files.
+pub const NOT_COPIED: &str = "project files were not copied";
 /// The limit for the content of all files.
 pub const MAX_BYTES: u64 = 8 << 20;
 /// The limit of a secret.

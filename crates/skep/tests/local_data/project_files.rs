@@ -1,10 +1,10 @@
-//! A Compose project whose files only the client has.
+//! A Compose project whose files are mounted into its tasks.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
 use skep_testkit::database::{self, IMAGE};
-use skep_testkit::{Cluster, eventually};
+use skep_testkit::{Cluster, Output, eventually};
 
 use super::compose::start_with_own_project;
 use super::{containers, docker, skep};
@@ -103,4 +103,78 @@ fn project_files_roll_out_and_written_data_stays() {
     let states = docker(manager, "service ps --format {{.CurrentState}} shop_once");
     let completed = states.lines().map(|it| it.starts_with("Complete"));
     assert_eq!(Vec::from_iter(completed), [true; 2], "{states}");
+}
+
+/// Deploys a service on the second host with this mount and further `deploy` keys. `content` is that of `./conf/app`.
+fn deploy_with_conf(cluster: &Cluster, mount: &str, keys: &str, content: &str) -> Output {
+    let project = cluster.dir().join("project");
+    fs::create_dir_all(project.join("conf")).unwrap();
+    fs::write(project.join("conf/app"), content).unwrap();
+    let text = format!(
+        "services:
+  app:
+    image: {IMAGE}
+    command: sleep 10000
+    stop_signal: KILL
+    volumes: ['{mount}']
+    deploy: {{placement: {{constraints: [node.hostname == host2]}}, update_config: {{monitor: 1s}}, {keys}}}
+"
+    );
+    let file = project.join("compose.yml").display().to_string();
+    fs::write(&file, text).unwrap();
+    cluster.hosts[0].skep(&["stack", "deploy", "--detach=false", "-c", &file, "shop"])
+}
+
+fn mounted_conf(cluster: &Cluster) -> String {
+    let host = &cluster.hosts[1];
+    docker(
+        host,
+        &format!("exec {} cat /conf/app", containers(host, "shop_app")[0]),
+    )
+}
+
+#[test]
+fn a_rollback_on_the_node_that_has_the_project_restores_its_files_or_fails() {
+    let cluster = Cluster::standard()
+        .start(env!("CARGO_BIN_EXE_skep"))
+        .unwrap();
+    database::import(&cluster).unwrap();
+    let (manager, original) = (&cluster.hosts[0], cluster.dir().join("project/conf/app"));
+    deploy_with_conf(&cluster, "./conf:/conf:ro", "", "good").ok();
+    for rollback in ["stack rollback shop", "service rollback -q shop_app"] {
+        deploy_with_conf(&cluster, "./conf:/conf:ro", "", rollback).ok();
+        assert_eq!(mounted_conf(&cluster), rollback);
+        fs::write(&original, "edited").unwrap();
+        assert_eq!(mounted_conf(&cluster), "edited");
+        skep(manager, rollback);
+        assert_eq!(mounted_conf(&cluster), "good");
+        assert_eq!(fs::read_to_string(&original).unwrap(), "edited");
+    }
+
+    for content in ["old", "new"] {
+        deploy_with_conf(&cluster, "./conf/app:/conf/app", "", content).ok();
+    }
+    let error = manager.skep(&["stack", "rollback", "shop"]).refused();
+    assert!(
+        error.contains("conf/app") && error.contains("incomplete"),
+        "{error}"
+    );
+    assert_eq!(fs::read_to_string(&original).unwrap(), "new");
+}
+
+#[test]
+fn the_doctor_reports_files_that_could_not_be_restored_after_a_hook() {
+    let builder = Cluster::standard().started_by(start_with_own_project);
+    let cluster = builder.start(env!("CARGO_BIN_EXE_skep")).unwrap();
+    database::import(&cluster).unwrap();
+    deploy_with_conf(&cluster, "./conf:/conf", "", "good").ok();
+    // It takes the name of the copy's temporary file, and then fails.
+    let hook = "labels: {skep.pre-deploy: mkdir /conf/.skep-project-file /conf}";
+    deploy_with_conf(&cluster, "./conf:/conf", hook, "bad").refused();
+    assert_eq!(mounted_conf(&cluster), "bad");
+    eventually("the doctor names the path", || {
+        let report = cluster.hosts[0].skep(&["swarm", "doctor"]).stdout;
+        let is_named = report.contains("project/conf may have the files of a failed hook");
+        is_named.then_some(()).ok_or(report)
+    });
 }

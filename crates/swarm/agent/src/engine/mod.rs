@@ -68,6 +68,7 @@ struct Host {
     volume_tasks: Arc<VolumeTasks>,
     removed_writers: RemovedWriters,
     file_users: project_files::Users,
+    file_versions: project_files::Versions,
     /// Tasks with a controller, and the overlay networks that each uses.
     live: Mutex<BTreeMap<String, BTreeSet<String>>>,
     /// See [`Executor::set_busy_tasks`].
@@ -92,6 +93,7 @@ impl EngineExecutor {
             volume_tasks,
             removed_writers: RemovedWriters::default(),
             file_users: project_files::Users::default(),
+            file_versions: project_files::Versions::default(),
             engine,
             puller: Puller::new(images, config.prefer_local_images),
             extras: config.extras,

@@ -3,6 +3,7 @@
 use serde_json::json;
 use skep_client::escape;
 use skep_objects::ids::new_id;
+use skep_objects::project_files::NOT_COPIED;
 use skep_release::{Release, RollbackRequest};
 
 use super::deploy::manager_only;
@@ -84,11 +85,19 @@ pub(super) async fn rollback(context: &Context, matches: &Matches) -> Result<(),
         timeout_seconds: release::timeout_seconds(matches),
     };
     manager_only(context).await?;
-    release::follow(
-        releases,
-        releases.post("rollback", &request).await.map_err(explain)?,
-    )
-    .await
+    let before = release::task_warnings(releases).await.unwrap_or_default();
+    let accepted = releases.post("rollback", &request).await.map_err(explain)?;
+    let after = release::follow(releases, accepted).await?;
+    if after
+        .difference(&before)
+        .any(|it| it.starts_with(NOT_COPIED))
+    {
+        return Err(CliError::new(
+            "The rollback is incomplete: these files are mounted writable, so they may hold data and were not replaced. \
+             Restore them in the project and deploy again. Files that are mounted with :ro are rolled back.",
+        ));
+    }
+    Ok(())
 }
 
 fn release_number(matches: &Matches) -> Result<Option<u64>, CliError> {

@@ -1,6 +1,6 @@
 //! Has the leader check a stack file, and deploy it as a release.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::try_join_all;
 use serde_json::Value;
@@ -111,22 +111,31 @@ pub(super) async fn submit(
     }
     let mut accepted = releases.post("releases", &request).await?;
     accepted.warnings.splice(..0, warnings);
-    follow(releases, accepted).await
+    follow(releases, accepted).await.map(drop)
 }
 
-/// Also prints what is wrong with tasks that run, such as a start without their data.
-pub(super) async fn follow(releases: Releases<'_>, accepted: Accepted) -> Result<(), CliError> {
-    releases.follow(accepted).await?;
-    // The release has succeeded, even if no manager answers now.
-    let tasks = remove::list(releases.context, "/tasks", &of_stack(releases.stack)).await;
-    for task in decode::<Vec<Task>>(tasks.unwrap_or_default().into())? {
-        if task.state() == Some(TaskState::Running) && !task.status.err.is_empty() {
-            releases
-                .context
-                .warn(&format!("WARNING: {}", task.status.err));
-        }
+/// Also prints and returns the [`task_warnings`].
+pub(super) async fn follow(
+    releases: Releases<'_>,
+    accepted: Accepted,
+) -> Result<BTreeSet<String>, CliError> {
+    let result = releases.follow(accepted).await;
+    // The result stands, even if no manager answers now.
+    let warnings = task_warnings(releases).await.unwrap_or_default();
+    for warning in &warnings {
+        releases.context.warn(&format!("WARNING: {warning}"));
     }
-    Ok(())
+    result.map(|()| warnings)
+}
+
+/// What is wrong with tasks that run, such as a start without their data.
+pub(super) async fn task_warnings(releases: Releases<'_>) -> Result<BTreeSet<String>, CliError> {
+    let tasks = remove::list(releases.context, "/tasks", &of_stack(releases.stack)).await?;
+    Ok(decode::<Vec<Task>>(tasks.into())?
+        .into_iter()
+        .filter(|it| it.state() == Some(TaskState::Running) && !it.status.err.is_empty())
+        .map(|it| it.status.err)
+        .collect())
 }
 
 fn dependencies(stack: &Stack, spec: &Value) -> Dependencies {

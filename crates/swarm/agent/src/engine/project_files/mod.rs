@@ -1,10 +1,11 @@
 //! Copies the files of a Compose project from a task's secrets to the sources of its bind mounts.
 //!
 //! What no service writes to, and the node does not have, goes to a directory of the task instead. Then a hook, an update or
-//! another stack cannot change the files of running tasks.
+//! another stack cannot change the files of running tasks. After a rollback, it goes there even if the node has the path.
 
 mod copier;
 mod users;
+mod versions;
 
 use std::fs::DirBuilder;
 use std::io::ErrorKind;
@@ -14,13 +15,14 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use skep_objects::problems::list;
-use skep_objects::project_files::{Entry, mount_target};
+use skep_objects::project_files::{Entry, NOT_COPIED, mount_target};
 use skep_objects::swarmkit::secret_reference::Target;
 use skep_objects::swarmkit::{ContainerSpec, Task, mount};
 use tracing::warn;
 
 use self::copier::Copier;
 pub(super) use self::users::{Users, restore_after};
+pub(super) use self::versions::Versions;
 use super::Host;
 use super::container::container_spec;
 use super::files::missing;
@@ -56,8 +58,11 @@ pub(super) async fn copy(
         let Some(reference) = reference.filter(|_| mount.r#type() == mount::Type::Bind) else {
             continue;
         };
-        let secret = dependencies
-            .secret(&task.id, &reference.secret_id)
+        let secret = dependencies.secret(&task.id, &reference.secret_id);
+        let is_rollback = secret
+            .as_ref()
+            .is_some_and(|it| host.file_versions.is_rollback(it));
+        let secret = secret
             .and_then(|it| it.spec.clone())
             .ok_or_else(|| missing("secret", &reference.secret_name))?;
         let markers = host.engine.config().data_root.join("project-files");
@@ -66,7 +71,10 @@ pub(super) async fn copy(
             || matches!(&reference.target, Some(Target::File(it)) if it.mode & 0o200 != 0);
         let private = private_path(host, &task.id, &mount.target);
         let copying = tokio::task::spawn_blocking(move || {
-            if scope == Scope::Missing && !is_shared && !Path::new(&source).exists() {
+            if scope == Scope::Missing
+                && !is_shared
+                && (is_rollback || !Path::new(&source).exists())
+            {
                 return copy_privately(&private, &Entry::unpack(&secret.data)?);
             }
             if private.exists() {
@@ -95,7 +103,7 @@ pub(super) async fn copy(
     }
     Ok((!missed.is_empty()).then(|| {
         format!(
-            "project files were not copied, because {} has its own data there: {}",
+            "{NOT_COPIED}, because {} has its own data there: {}",
             host.engine.describe_host().hostname,
             list(missed.iter().map(String::as_str))
         )
