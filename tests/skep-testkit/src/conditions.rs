@@ -42,6 +42,16 @@ pub fn lose_packets(host: &Host, percent: u8) -> End {
     run_until_end(host, &start, "nft delete table inet loss")
 }
 
+/// Resets the connections from a client's host to a manager's port.
+pub fn refuse_connections(manager: &Host, client: &Host) -> End {
+    let start = format!(
+        "nft 'table inet refusal {{ chain in {{ type filter hook input priority -400; \
+         ip saddr {} tcp dport 2377 reject with tcp reset; }}; }}'",
+        client.address
+    );
+    run_until_end(manager, &start, "nft delete table inet refusal")
+}
+
 /// Stops the daemon, and lets the host receive nothing, as during a snapshot of a virtual machine.
 pub fn stall(host: &Host) -> End {
     let pid = Pid::from_raw(host.pid().expect("the daemon runs").cast_signed());

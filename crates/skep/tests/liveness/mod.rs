@@ -3,6 +3,7 @@
 
 mod beside_dockerd;
 pub mod follower;
+mod leader_failures;
 mod without_quorum;
 
 use std::collections::BTreeSet;

@@ -72,7 +72,7 @@ impl SimManager {
             &CERTIFICATES.1,
             Arc::new(NoMembers::default()),
             self.managers.subscribe(),
-            true,
+            Some(Arc::default()),
             self.parts.clone(),
             Plugins::default(),
         );

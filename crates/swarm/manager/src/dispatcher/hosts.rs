@@ -12,7 +12,7 @@ use std::{
     time::Duration,
 };
 
-use futures::future::{join_all, select_all};
+use futures::future::select_all;
 use skep_async_trait::async_trait;
 use tokio::{
     net::TcpStream,
@@ -23,7 +23,6 @@ use tracing::debug;
 use super::{
     Dispatcher,
     sessions::{STALL, Session},
-    timing::Timing,
 };
 
 /// A port that firewalls between nodes of a swarm let through, also for dockerd. It needs no listener.
@@ -110,26 +109,6 @@ pub async fn watch(dispatcher: Arc<Dispatcher>, node: String, address: String, s
             heard = Some(now);
         }
     }
-}
-
-/// For a new leader: finds the managers whose hosts are gone, above all its predecessor. It probes their Raft ports,
-/// which no firewall between managers blocks.
-pub async fn probe_managers(dispatcher: Arc<Dispatcher>) {
-    let timing = Timing::of(dispatcher.store.view().the_cluster().map(|it| &**it));
-    let Some(probe) = timing.probe else { return };
-    let managers = dispatcher.managers.borrow().clone();
-    let others = managers
-        .into_iter()
-        .filter_map(|it| it.peer)
-        .filter(|it| it.node_id != dispatcher.node_id && it.addr.parse::<SocketAddr>().is_ok());
-    let (dispatcher, asked) = (&dispatcher, Instant::now());
-    join_all(others.map(|peer| async move {
-        let answers = dispatcher.hosts.answers(&peer.addr, probe.timeout).await;
-        if !answers && asked.elapsed() <= probe.timeout + STALL {
-            dispatcher.sessions().manager_is_absent(&peer.node_id);
-        }
-    }))
-    .await;
 }
 
 /// Returns when the host of a node has answered, and then no longer does. The node needs no session.

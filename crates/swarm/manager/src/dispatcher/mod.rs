@@ -2,7 +2,7 @@
 //! only.
 //!
 //! - [`sessions`]: which nodes have a session, and which are down. [`hosts`]: whether the host of a
-//!   silent node is there. [`clones`]: two hosts with one identity.
+//!   silent node is there. [`known_hosts`]: the same after an election. [`clones`]: two hosts with one identity.
 //! - [`router`]: follows the store once for all nodes, and passes each event on to the streams of
 //!   the nodes concerned.
 //! - [`assignment_set`], [`assignments`]: a node's tasks and what they need.
@@ -15,6 +15,7 @@ pub mod assignments;
 mod clones;
 mod heartbeats;
 pub mod hosts;
+pub mod known_hosts;
 pub mod limits;
 pub mod liveness;
 pub mod router;
@@ -90,7 +91,7 @@ pub struct Dispatcher {
 }
 
 impl Dispatcher {
-    /// Starts the dispatcher. `managers` is the list that nodes receive. `takes_over` says whether
+    /// Starts the dispatcher. `managers` is the list that nodes receive. `takeover` is given if
     /// another manager led until now.
     pub fn spawn(
         store: Store,
@@ -99,11 +100,11 @@ impl Dispatcher {
         hosts: Arc<dyn Hosts>,
         restarts: Box<dyn liveness::Restarts>,
         plugins: Plugins,
-        takes_over: bool,
+        takeover: Option<Arc<known_hosts::KnownHosts>>,
     ) -> Arc<Self> {
         let (view, watch) = store.watch();
         let mut sessions = known_nodes(&view, &node_id, Instant::now());
-        if takes_over {
+        if takeover.is_some() {
             sessions.take_over();
         }
         let dispatcher = Arc::new(Self {
@@ -138,8 +139,8 @@ impl Dispatcher {
             stop.clone()
                 .run_until_cancelled_owned(statuses::run(dispatcher.clone())),
         );
-        if takes_over {
-            let probes = hosts::probe_managers(dispatcher.clone());
+        if let Some(known) = takeover {
+            let probes = known_hosts::probe_all(dispatcher.clone(), known);
             tasks.spawn(stop.clone().run_until_cancelled_owned(probes));
         }
         dispatcher

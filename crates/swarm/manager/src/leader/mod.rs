@@ -18,7 +18,7 @@ use tracing::error;
 
 use crate::{
     ca::{reconcile, signing},
-    dispatcher::{Dispatcher, hosts::NetworkHosts},
+    dispatcher::{Dispatcher, hosts::NetworkHosts, known_hosts::KnownHosts},
     endpoints::EndpointTables,
     engines::Engines,
     leader_part::LeaderPart,
@@ -76,14 +76,14 @@ pub struct Leader {
 }
 
 impl Leader {
-    /// Starts all parts. The store must be seeded. `takes_over` says whether another manager led
+    /// Starts all parts. The store must be seeded. `takeover` is given if another manager led
     /// until now.
     pub fn start(
         store: &Store,
         identity: &NodeIdentity,
         quorum: Arc<dyn MembershipControl>,
         managers: watch::Receiver<Vec<WeightedPeer>>,
-        takes_over: bool,
+        takeover: Option<Arc<KnownHosts>>,
         parts: LeaderParts,
         plugins: Plugins,
     ) -> Self {
@@ -102,7 +102,7 @@ impl Leader {
             Arc::new(NetworkHosts),
             Box::new(parts.services.clone()),
             plugins.clone(),
-            takes_over,
+            takeover,
         );
         let loops = LoopsConfig::new(store);
         let endpoints = EndpointTables::spawn(store, loops.usage.clone());

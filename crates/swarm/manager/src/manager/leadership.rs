@@ -19,6 +19,7 @@ use tracing::{debug, error, info};
 
 use crate::{
     control::ControlServer,
+    dispatcher::{hosts::NetworkHosts, known_hosts::KnownHosts},
     leader::{
         Leader, LeaderParts, MembershipControl,
         seed::{Founder, NewCluster, seed},
@@ -56,14 +57,16 @@ pub struct Leadership {
     pub parts: LeaderParts,
     pub control: ControlServer,
     pub plugins: Plugins,
+    pub known_hosts: Arc<KnownHosts>,
     pub leads: watch::Sender<bool>,
 }
 
 impl Leadership {
     /// Runs until `stop` is cancelled.
     pub async fn run(self, stop: CancellationToken) {
+        let probes = stop.run_until_cancelled(self.known_hosts.follow(&self.store, &NetworkHosts));
         tokio::select! {
-            () = self.follow_elections(stop) => {}
+            _ = futures::future::join(self.follow_elections(stop.clone()), probes) => {}
             () = super::stall::watch(&self.store, &self.node) => {}
         }
     }
@@ -104,7 +107,7 @@ impl Leadership {
             &self.identity,
             Arc::new(self.quorum.clone()),
             managers.subscribe(),
-            followed,
+            followed.then(|| self.known_hosts.clone()),
             self.parts.clone(),
             self.plugins.clone(),
         );

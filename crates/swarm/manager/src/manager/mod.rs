@@ -126,6 +126,7 @@ impl Manager {
             parts,
             control: control.clone(),
             plugins: config.plugins,
+            known_hosts: Arc::default(),
             leads: leads_sender,
         };
         tasks.spawn(leadership.run(stop_leading.clone()));

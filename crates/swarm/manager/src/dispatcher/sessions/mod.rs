@@ -10,7 +10,7 @@
 //! - If the leader itself was held up, nodes get their whole grace period again.
 //! - After a change of leader, nodes of the previous leader get a long period to find the new one.
 //!   Once most have found it, the others get only as long as nodes whose connection ended, counted from the
-//!   last one that arrived. A manager whose host does not answer gets none.
+//!   last one that arrived. A node whose host no longer answers gets none.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};

@@ -33,9 +33,9 @@ impl Sessions {
         }
     }
 
-    /// Records that a manager's host has not answered a new leader, which has a quorum and so is not cut off itself.
-    /// The manager is down unless it has registered meanwhile.
-    pub fn manager_is_absent(&mut self, node: &str) {
+    /// Records that a node's host has not answered a new leader, which has a quorum and so is not cut off itself.
+    /// The node is down unless it has registered meanwhile.
+    pub fn inherited_host_is_absent(&mut self, node: &str) {
         if let Some(entry) = self.nodes.get_mut(node)
             && entry.session.is_none()
             && entry.state == State::Up

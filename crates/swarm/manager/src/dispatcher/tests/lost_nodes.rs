@@ -119,18 +119,55 @@ async fn a_new_leader_does_not_wait_for_a_manager_whose_host_is_gone() {
             }),
             weight: 1,
         }]);
-        fixture.dispatcher = Dispatcher::spawn(
-            fixture.store.clone(),
-            "m2".to_owned(),
-            fixture.managers.subscribe(),
-            fixture.hosts.clone(),
-            Box::new(crate::LeaderServices::default()),
-            skep_plugin::Plugins::default(),
-            true,
-        );
-        tokio::time::sleep(Duration::from_millis(1200)).await;
+        take_over(&mut fixture, Arc::default()).await;
         assert_eq!(fixture.state("n1"), expected);
         assert_eq!(fixture.state("n2"), node_status::State::Ready);
         fixture.dispatcher.stop().await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_leader_judges_only_a_minority_of_workers_whose_hosts_have_answered() {
+    for (workers, has_answered, expected) in [
+        (&["n1"][..], true, node_status::State::Down),
+        (&["n1"], false, node_status::State::Ready),
+        (&["n1", "n2"], true, node_status::State::Ready),
+    ] {
+        let mut fixture = Fixture::new().await;
+        fixture
+            .hosts
+            .are_there
+            .store(has_answered, Ordering::Relaxed);
+        let known = Arc::new(known_hosts::KnownHosts::default());
+        let first_term = async {
+            for worker in workers {
+                fixture.register(worker).await;
+            }
+            fixture.dispatcher.stop().await;
+            tokio::time::sleep(Duration::from_secs(5)).await;
+        };
+        tokio::select! {
+            biased;
+            () = known.follow(&fixture.store, &*fixture.hosts) => {}
+            () = first_term => {}
+        }
+        fixture.hosts.are_there.store(false, Ordering::Relaxed);
+        take_over(&mut fixture, known).await;
+        assert_eq!(fixture.state("n1"), expected, "{workers:?} {has_answered}");
+        fixture.dispatcher.stop().await;
+    }
+}
+
+/// Starts the dispatcher of a new leader, and waits until its probes have ended.
+async fn take_over(fixture: &mut Fixture, known: Arc<known_hosts::KnownHosts>) {
+    fixture.dispatcher = Dispatcher::spawn(
+        fixture.store.clone(),
+        "m2".to_owned(),
+        fixture.managers.subscribe(),
+        fixture.hosts.clone(),
+        Box::new(crate::LeaderServices::default()),
+        skep_plugin::Plugins::default(),
+        Some(known),
+    );
+    tokio::time::sleep(Duration::from_millis(1200)).await;
 }

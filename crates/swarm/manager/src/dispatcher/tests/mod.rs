@@ -69,7 +69,7 @@ impl Fixture {
             hosts.clone(),
             Box::new(crate::LeaderServices::default()),
             skep_plugin::Plugins::default(),
-            false,
+            None,
         );
         Self {
             store,
