@@ -22,9 +22,9 @@ use crate::worker::Worker;
 
 /// Before each round. Most elections take less.
 const ROUND_PAUSE: Duration = Duration::from_secs(1);
-/// Between two probes of the whole swarm. All nodes lose their leader at once, often through overload, and a probe may
-/// cost every host an ARP broadcast.
-const SWARM_PROBE_PAUSE: Duration = Duration::from_millis(20);
+/// Between two probes of a node, for each host in its tables. All nodes lose their leader at once, often through overload,
+/// and a probe may cost every host an ARP broadcast.
+const PAUSE_PER_HOST: Duration = Duration::from_millis(20);
 /// Enough for the kernel to repeat a lost SYN.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(1500);
 
@@ -80,7 +80,7 @@ async fn absent_hosts(tables: &[NetworkEndpoints]) -> BTreeSet<String> {
 
 /// The times of a node's probes in a round. The random start keeps the nodes from probing in step.
 fn schedule(hosts: usize) -> impl Iterator<Item = Duration> {
-    let pause = SWARM_PROBE_PAUSE.mul_f64(hosts as f64);
+    let pause = PAUSE_PER_HOST.mul_f64(hosts as f64);
     let start = pause.mul_f64(rand::random());
     (0..).map(move |number| start + pause * number)
 }
@@ -133,7 +133,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_probe_rate_of_a_swarm_does_not_grow_with_it() {
+    fn a_node_sends_at_most_four_probes_a_second_whatever_its_tables() {
+        for hosts in 1..=300 {
+            let round = ROUND_PAUSE + schedule(hosts).nth(hosts - 1).unwrap();
+            assert!(hosts as f64 / round.as_secs_f64() <= 4.0, "{hosts}");
+        }
+    }
+
+    #[test]
+    fn the_probe_rate_of_nodes_that_all_see_each_other_does_not_grow_with_their_number() {
         let period = Duration::from_secs(6);
         for hosts in [3, 15, 150, 300] {
             let of_node = || schedule(hosts).take_while(|it| *it < period).count();
