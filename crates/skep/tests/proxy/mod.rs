@@ -9,6 +9,7 @@ mod differential;
 mod django;
 mod failures;
 mod labels;
+mod last_task;
 mod protocols;
 mod requests;
 mod setup;

@@ -96,3 +96,12 @@ pub fn certificate(dir: &Path, name: &str, options: &str) -> String {
     std::fs::write(&path, output.stdout).unwrap();
     path.display().to_string()
 }
+
+pub fn await_log(host: &Host, text: &str) {
+    eventually(&format!("the log has {text:?}"), || {
+        let log = std::fs::read_to_string(host.dir.join("daemon.log")).unwrap();
+        log.contains(text)
+            .then_some(())
+            .ok_or_else(|| host.log_tail())
+    });
+}

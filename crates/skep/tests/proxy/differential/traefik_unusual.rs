@@ -3,12 +3,12 @@
 use std::io::Read as _;
 use std::process::{Child, Stdio};
 
-use skep_testkit::{ChildGuard, Host, eventually};
+use skep_testkit::{ChildGuard, Host};
 
 use super::{ask, await_status, start_peer};
 use crate::proxy::acme::{python, script};
 use crate::proxy::requests::Request;
-use crate::proxy::setup::{self, in_task, skep};
+use crate::proxy::setup::{self, await_log, in_task, skep};
 
 fn get(target: &str) -> Request {
     Request::new(&format!("http://a.test/{target}"))
@@ -84,14 +84,5 @@ fn an_open_request_delays_the_stop_signal(host: &Host, entry: &Host, server: &mu
         await_log(host, "the stop signal waits for open requests");
         drop(input);
         assert_eq!(client.join().unwrap().body, "hello");
-    });
-}
-
-fn await_log(host: &Host, text: &str) {
-    eventually(&format!("the log has {text:?}"), || {
-        let log = std::fs::read_to_string(host.dir.join("daemon.log")).unwrap();
-        log.contains(text)
-            .then_some(())
-            .ok_or_else(|| host.log_tail())
     });
 }
