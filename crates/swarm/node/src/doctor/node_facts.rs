@@ -12,7 +12,7 @@ const CLOCK_WARNING: f64 = 2.0;
 /// With a larger clock skew, certificates are wrongly taken as expired or not yet valid.
 const CLOCK_PROBLEM: f64 = 600.0;
 pub(super) const TRANSLATE: &str = "this is correct if a router forwards that address to this host (NAT), with \
-    the ports 2377/tcp, 4790/udp and, from the other nodes only, 4789/udp. Otherwise restore the address, or set \
+    the ports 2377/tcp, 7946/tcp, 4790/udp and, from the other nodes only, 4789/udp. Otherwise restore the address, or set \
     another with skep swarm move --advertise-addr ADDR";
 
 pub(super) fn disk(name: &str, path: &str, free: u64) -> Finding {
