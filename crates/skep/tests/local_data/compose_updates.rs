@@ -103,6 +103,10 @@ fn a_project_in_docker_s_format_keeps_its_data_and_gets_its_files() {
         let refusal = manager.skep(&Vec::from_iter(second.split(' '))).refused();
         assert!(refusal.contains("the data of shop_web"), "{refusal}");
     }
+    std::os::unix::fs::symlink(&project, cluster.dir().join("link")).unwrap();
+    let second = line("staging").replace("/project/", "/link/");
+    let refusal = manager.skep(&Vec::from_iter(second.split(' '))).refused();
+    assert!(refusal.contains("the data of shop_web"), "{refusal}");
 
     let db = "{image: 'declares:1', command: sleep 10003, stop_signal: KILL}";
     fs::write(&file, format!("version: '3.8'\nservices: {{db: {db}}}")).unwrap();

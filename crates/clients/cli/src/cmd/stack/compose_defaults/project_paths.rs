@@ -1,6 +1,6 @@
 //! Which bind mounts belong to the project, and whether its data is where it was.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
@@ -102,7 +102,10 @@ pub(super) fn refuse_second_stack(
             stack != Some(name)
                 && (is_enabled(spec) || is_enabled(other))
                 && (has_name || repository(other) == repository(spec))
-                && mounts(other).any(|it| it["Source"] == source && it["ReadOnly"] != true)
+                && mounts(other).any(|it| {
+                    it["ReadOnly"] != true
+                        && resolve(text(it, "/Source").as_ref()) == resolve(source.as_ref())
+                })
         };
         if let Some(other) = all.iter().map(|it| &it["Spec"]).find(is_twin) {
             return Err(CliError::new(format!(
@@ -114,6 +117,14 @@ pub(super) fn refuse_second_stack(
         }
     }
     Ok(())
+}
+
+/// Follows symbolic links in an absolute path, whose last parts may not exist on this machine.
+fn resolve(path: &Path) -> PathBuf {
+    let mut parents = path.ancestors().filter(|it| it.is_absolute());
+    let resolved =
+        parents.find_map(|it| Some(it.canonicalize().ok()?.join(path.strip_prefix(it).ok()?)));
+    resolved.unwrap_or_else(|| path.to_owned())
 }
 
 /// The new services with each source in the project that they write to, except configuration files.
