@@ -15,6 +15,10 @@ use crate::swarmkit::secret_reference::Target;
 pub const PREFIX: &str = "project://";
 /// How the warning of a task begins whose node has kept other files.
 pub const NOT_COPIED: &str = "project files were not copied";
+/// The mode of a reference to files that no service writes to.
+pub const READ_ONLY_MODE: u32 = 0o400;
+/// The same after a stack's rollback has restored them.
+pub const RESTORED_MODE: u32 = 0o500;
 /// The limit for the content of all files.
 pub const MAX_BYTES: u64 = 8 << 20;
 /// The limit of a secret.
@@ -86,6 +90,12 @@ impl Entry {
 pub fn mount_target(reference: &SecretReference) -> Option<&str> {
     let Target::File(file) = reference.target.as_ref()?;
     file.name.strip_prefix(PREFIX)
+}
+
+/// Whether the reference is to project files, and has this mode.
+#[must_use]
+pub fn has_mode(reference: &SecretReference, mode: u32) -> bool {
+    matches!(&reference.target, Some(Target::File(it)) if it.mode == mode && it.name.starts_with(PREFIX))
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
 use skep_testkit::database::{self, IMAGE};
-use skep_testkit::{Cluster, Output, eventually};
+use skep_testkit::{Cluster, Host, Output, eventually};
 
 use super::compose::start_with_own_project;
 use super::{containers, docker, skep};
@@ -105,7 +105,9 @@ fn project_files_roll_out_and_written_data_stays() {
     assert_eq!(Vec::from_iter(completed), [true; 2], "{states}");
 }
 
-/// Deploys a service on the second host with this mount and further `deploy` keys. `content` is that of `./conf/app`.
+const ON_HOST2: &str = "placement: {constraints: [node.hostname == host2]}";
+
+/// Deploys a service with this mount and these `deploy` keys. `content` is that of `./conf/app`.
 fn deploy_with_conf(cluster: &Cluster, mount: &str, keys: &str, content: &str) -> Output {
     let project = cluster.dir().join("project");
     fs::create_dir_all(project.join("conf")).unwrap();
@@ -114,10 +116,10 @@ fn deploy_with_conf(cluster: &Cluster, mount: &str, keys: &str, content: &str) -
         "services:
   app:
     image: {IMAGE}
-    command: sleep 10000
+    command: sh -c 'test \"$$(cat /conf/app)\" != invalid && sleep 10000'
     stop_signal: KILL
     volumes: ['{mount}']
-    deploy: {{placement: {{constraints: [node.hostname == host2]}}, update_config: {{monitor: 1s}}, {keys}}}
+    deploy: {{{keys}}}
 "
     );
     let file = project.join("compose.yml").display().to_string();
@@ -125,8 +127,7 @@ fn deploy_with_conf(cluster: &Cluster, mount: &str, keys: &str, content: &str) -
     cluster.hosts[0].skep(&["stack", "deploy", "--detach=false", "-c", &file, "shop"])
 }
 
-fn mounted_conf(cluster: &Cluster) -> String {
-    let host = &cluster.hosts[1];
+fn mounted_conf(host: &Host) -> String {
     docker(
         host,
         &format!("exec {} cat /conf/app", containers(host, "shop_app")[0]),
@@ -140,19 +141,19 @@ fn a_rollback_on_the_node_that_has_the_project_restores_its_files_or_fails() {
         .unwrap();
     database::import(&cluster).unwrap();
     let (manager, original) = (&cluster.hosts[0], cluster.dir().join("project/conf/app"));
-    deploy_with_conf(&cluster, "./conf:/conf:ro", "", "good").ok();
+    deploy_with_conf(&cluster, "./conf:/conf:ro", ON_HOST2, "good").ok();
     for rollback in ["stack rollback shop", "service rollback -q shop_app"] {
-        deploy_with_conf(&cluster, "./conf:/conf:ro", "", rollback).ok();
-        assert_eq!(mounted_conf(&cluster), rollback);
+        deploy_with_conf(&cluster, "./conf:/conf:ro", ON_HOST2, rollback).ok();
+        assert_eq!(mounted_conf(&cluster.hosts[1]), rollback);
         fs::write(&original, "edited").unwrap();
-        assert_eq!(mounted_conf(&cluster), "edited");
+        assert_eq!(mounted_conf(&cluster.hosts[1]), "edited");
         skep(manager, rollback);
-        assert_eq!(mounted_conf(&cluster), "good");
+        assert_eq!(mounted_conf(&cluster.hosts[1]), "good");
         assert_eq!(fs::read_to_string(&original).unwrap(), "edited");
     }
 
     for content in ["old", "new"] {
-        deploy_with_conf(&cluster, "./conf/app:/conf/app", "", content).ok();
+        deploy_with_conf(&cluster, "./conf/app:/conf/app", ON_HOST2, content).ok();
     }
     let error = manager.skep(&["stack", "rollback", "shop"]).refused();
     assert!(
@@ -160,6 +161,23 @@ fn a_rollback_on_the_node_that_has_the_project_restores_its_files_or_fails() {
         "{error}"
     );
     assert_eq!(fs::read_to_string(&original).unwrap(), "new");
+    deploy_with_conf(&cluster, "./conf/app:/conf/app", ON_HOST2, "invalid").refused();
+    let error = manager.skep(&["stack", "rollback", "shop"]).refused();
+    assert!(error.contains("project files were not copied"), "{error}");
+}
+
+#[test]
+fn a_rollback_restores_the_files_of_tasks_that_the_failed_update_has_not_replaced() {
+    let cluster = Cluster::standard()
+        .start(env!("CARGO_BIN_EXE_skep"))
+        .unwrap();
+    database::import(&cluster).unwrap();
+    deploy_with_conf(&cluster, "./conf:/conf:ro", "mode: global", "good").ok();
+    deploy_with_conf(&cluster, "./conf:/conf:ro", "mode: global", "invalid").refused();
+    skep(&cluster.hosts[0], "stack rollback shop");
+    for host in &cluster.hosts {
+        assert_eq!(mounted_conf(host), "good", "{}", host.name);
+    }
 }
 
 #[test]
@@ -167,11 +185,17 @@ fn the_doctor_reports_files_that_could_not_be_restored_after_a_hook() {
     let builder = Cluster::standard().started_by(start_with_own_project);
     let cluster = builder.start(env!("CARGO_BIN_EXE_skep")).unwrap();
     database::import(&cluster).unwrap();
-    deploy_with_conf(&cluster, "./conf:/conf", "", "good").ok();
+    deploy_with_conf(&cluster, "./conf:/conf", ON_HOST2, "good").ok();
     // It takes the name of the copy's temporary file, and then fails.
     let hook = "labels: {skep.pre-deploy: mkdir /conf/.skep-project-file /conf}";
-    deploy_with_conf(&cluster, "./conf:/conf", hook, "bad").refused();
-    assert_eq!(mounted_conf(&cluster), "bad");
+    deploy_with_conf(
+        &cluster,
+        "./conf:/conf",
+        &format!("{ON_HOST2}, {hook}"),
+        "bad",
+    )
+    .refused();
+    assert_eq!(mounted_conf(&cluster.hosts[1]), "bad");
     eventually("the doctor names the path", || {
         let report = cluster.hosts[0].skep(&["swarm", "doctor"]).stdout;
         let is_named = report.contains("project/conf may have the files of a failed hook");

@@ -25,7 +25,7 @@ pub enum TaskError {
     Exit {
         /// The exit code. 128 + n stands for signal n.
         code: i64,
-        /// Why the container was stopped, if it did not exit by itself.
+        /// Why the container was stopped, or what may have made it exit.
         cause: Option<String>,
         /// Whether the kernel killed it because it ran out of memory.
         out_of_memory: bool,

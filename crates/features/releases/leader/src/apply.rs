@@ -147,6 +147,7 @@ pub fn prepare_rollback(
     {
         spec.mode = current.mode;
     }
+    specs::mark_restored_files(spec, &current);
     let is_same = normalized(spec) == normalized(&current);
     if !specs::runs_on_update(spec) {
         // A new service whose hook has failed must not start.

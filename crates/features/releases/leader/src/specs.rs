@@ -6,7 +6,8 @@ use std::sync::Arc;
 use skep_objects::SCHEDULE_LABEL;
 use skep_objects::jobs::CRONJOB_SCHEDULE;
 use skep_objects::labels::STACK;
-use skep_objects::project_files::mount_target;
+use skep_objects::project_files::{READ_ONLY_MODE, RESTORED_MODE, has_mode, mount_target};
+use skep_objects::swarmkit::secret_reference::Target;
 use skep_objects::swarmkit::{SecretReference, Service, ServiceSpec, service_spec::Mode};
 use skep_store::View;
 
@@ -55,8 +56,34 @@ pub fn normalized(spec: &ServiceSpec) -> ServiceSpec {
     task.force_update = 0;
     if let Some(container) = task.container_spec_mut() {
         (container.pull_options, container.image_resolution) = (None, None);
+        for secret in &mut container.secrets {
+            replace_mode(secret, RESTORED_MODE, READ_ONLY_MODE);
+        }
     }
     spec
+}
+
+/// Marks the read-only project files that a rollback restores, so that every task is replaced by one with its own copy.
+/// Even a task that a failed update has not reached may have mounted the edited project.
+pub fn mark_restored_files(spec: &mut ServiceSpec, current: &ServiceSpec) {
+    let running = current
+        .container_spec()
+        .into_iter()
+        .flat_map(|it| &it.secrets);
+    let own = spec.task.as_mut().and_then(|it| it.container_spec_mut());
+    for secret in own.into_iter().flat_map(|it| &mut it.secrets) {
+        if !running.clone().any(|it| it == secret) {
+            replace_mode(secret, READ_ONLY_MODE, RESTORED_MODE);
+        }
+    }
+}
+
+fn replace_mode(secret: &mut SecretReference, old: u32, new: u32) {
+    if has_mode(secret, old)
+        && let Some(Target::File(file)) = &mut secret.target
+    {
+        file.mode = new;
+    }
 }
 
 /// Whether the service has the spec's image, command, variables and files. It may have been scaled or restarted.
@@ -106,7 +133,10 @@ pub fn changed_secrets<'a>(
     let secrets =
         |spec: &'a ServiceSpec| spec.container_spec().into_iter().flat_map(|it| &it.secrets);
     secrets(new).filter_map(move |after| {
-        let before = secrets(old).find(|it| it.target == after.target)?;
+        let before = secrets(old).find(|it| match mount_target(after) {
+            None => it.target == after.target,
+            path => mount_target(it) == path,
+        })?;
         (before.secret_id != after.secret_id).then_some((before, after))
     })
 }

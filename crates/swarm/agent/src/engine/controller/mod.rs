@@ -289,7 +289,15 @@ impl Controller for EngineController {
         if has_ended(&seen) {
             self.host.forget_sockets(&self.task().id);
             self.host.file_users.forget(&self.task());
-            if let Err(error) = exit(&seen) {
+            if let Err(mut error) = exit(&seen) {
+                // It may have failed because it lacks the project's files.
+                if let TaskError::Exit {
+                    cause: cause @ None,
+                    ..
+                } = &mut error
+                {
+                    cause.clone_from(&self.warning.lock());
+                }
                 project_files::restore_after(&self.host, &self.task(), &self.dependencies).await;
                 return Err(error);
             }

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use skep_objects::problems::list;
-use skep_objects::project_files::{Entry, NOT_COPIED, mount_target};
+use skep_objects::project_files::{Entry, NOT_COPIED, RESTORED_MODE, has_mode, mount_target};
 use skep_objects::swarmkit::secret_reference::Target;
 use skep_objects::swarmkit::{ContainerSpec, Task, mount};
 use tracing::warn;
@@ -61,7 +61,8 @@ pub(super) async fn copy(
         let secret = dependencies.secret(&task.id, &reference.secret_id);
         let is_rollback = secret
             .as_ref()
-            .is_some_and(|it| host.file_versions.is_rollback(it));
+            .is_some_and(|it| host.file_versions.is_rollback(it))
+            || has_mode(reference, RESTORED_MODE);
         let secret = secret
             .and_then(|it| it.spec.clone())
             .ok_or_else(|| missing("secret", &reference.secret_name))?;
