@@ -88,11 +88,7 @@ impl Releases<'_> {
                 "/stacks/{}/releases/{number}?after={printed}",
                 escape(self.stack)
             );
-            let get = || async {
-                let answer =
-                    tokio::time::timeout(ANSWER_TIMEOUT, self.context.client.get(&path)).await;
-                answer.unwrap_or_else(|_| Err(CliError::new("the manager does not answer")))
-            };
+            let get = || in_time(self.context.client.get(&path));
             let release: Release =
                 retry(get)
                     .await
@@ -119,6 +115,13 @@ impl Releases<'_> {
             }
         }
     }
+}
+
+pub(super) async fn in_time<T>(
+    request: impl Future<Output = Result<T, CliError>>,
+) -> Result<T, CliError> {
+    let answer = tokio::time::timeout(ANSWER_TIMEOUT, request).await;
+    answer.unwrap_or_else(|_| Err(CliError::new("the manager does not answer")))
 }
 
 async fn retry<T: DeserializeOwned, F>(request: impl Fn() -> F) -> Result<T, CliError>

@@ -11,7 +11,7 @@ use skep_release::{Accepted, Dependencies, Options, ReleaseRequest, ServiceReque
 use super::services::{Deployment, find, keep_image};
 use super::{of_stack, remove};
 use crate::cmd::objects::text;
-use crate::cmd::releases::{Releases, is_unsupported};
+use crate::cmd::releases::{Releases, in_time, is_unsupported};
 use crate::cmd::typed::decode;
 use crate::compose::{IMAGE_LABEL, Stack};
 use crate::context::Context;
@@ -130,7 +130,8 @@ pub(super) async fn follow(
 
 /// What is wrong with tasks that run, such as a start without their data.
 pub(super) async fn task_warnings(releases: Releases<'_>) -> Result<BTreeSet<String>, CliError> {
-    let tasks = remove::list(releases.context, "/tasks", &of_stack(releases.stack)).await?;
+    let filter = of_stack(releases.stack);
+    let tasks = in_time(remove::list(releases.context, "/tasks", &filter)).await?;
     Ok(decode::<Vec<Task>>(tasks.into())?
         .into_iter()
         .filter(|it| it.state() == Some(TaskState::Running) && !it.status.err.is_empty())
