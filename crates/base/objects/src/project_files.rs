@@ -15,10 +15,14 @@ use crate::swarmkit::secret_reference::Target;
 pub const PREFIX: &str = "project://";
 /// How the warning of a task begins whose node has kept other files.
 pub const NOT_COPIED: &str = "project files were not copied";
-/// The mode of a reference to files that no service writes to.
+/// The mode of a reference without flags.
 pub const READ_ONLY_MODE: u32 = 0o400;
-/// The same after a stack's rollback has restored them.
-pub const RESTORED_MODE: u32 = 0o500;
+/// A flag in the mode: a service of the stack can write to the files.
+pub const WRITABLE: u32 = 0o200;
+/// A flag in the mode: a stack's rollback has restored this version.
+pub const RESTORED: u32 = 0o100;
+/// A flag in the mode: after a rollback, a task has failed with its node's version of writable files.
+pub const FALLBACK: u32 = 0o010;
 /// The limit for the content of all files.
 pub const MAX_BYTES: u64 = 8 << 20;
 /// The limit of a secret.
@@ -92,10 +96,22 @@ pub fn mount_target(reference: &SecretReference) -> Option<&str> {
     file.name.strip_prefix(PREFIX)
 }
 
-/// Whether the reference is to project files, and has this mode.
+/// 0 for other secrets.
 #[must_use]
-pub fn has_mode(reference: &SecretReference, mode: u32) -> bool {
-    matches!(&reference.target, Some(Target::File(it)) if it.mode == mode && it.name.starts_with(PREFIX))
+pub fn flags(reference: &SecretReference) -> u32 {
+    match &reference.target {
+        Some(Target::File(it)) if it.name.starts_with(PREFIX) => it.mode & !READ_ONLY_MODE,
+        _ => 0,
+    }
+}
+
+/// Leaves other secrets as they are.
+pub fn set_flags(reference: &mut SecretReference, flags: u32) {
+    if let Some(Target::File(file)) = &mut reference.target
+        && file.name.starts_with(PREFIX)
+    {
+        file.mode = READ_ONLY_MODE | flags;
+    }
 }
 
 #[cfg(test)]

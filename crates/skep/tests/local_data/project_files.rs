@@ -161,9 +161,45 @@ fn a_rollback_on_the_node_that_has_the_project_restores_its_files_or_fails() {
         "{error}"
     );
     assert_eq!(fs::read_to_string(&original).unwrap(), "new");
-    deploy_with_conf(&cluster, "./conf/app:/conf/app", ON_HOST2, "invalid").refused();
-    let error = manager.skep(&["stack", "rollback", "shop"]).refused();
-    assert!(error.contains("project files were not copied"), "{error}");
+    let history = skep(manager, "stack history shop");
+    let newest = history.lines().find(|it| it.contains("rollback to"));
+    assert!(newest.unwrap().contains("failed"), "{history}");
+}
+
+#[test]
+fn a_rollback_starts_a_service_that_fails_with_an_edited_writable_file() {
+    let cluster = Cluster::standard()
+        .start(env!("CARGO_BIN_EXE_skep"))
+        .unwrap();
+    database::import(&cluster).unwrap();
+    let (host, original) = (&cluster.hosts[1], cluster.dir().join("project/conf/app"));
+    let write = || {
+        host.docker(&[
+            "exec",
+            &containers(host, "shop_app")[0],
+            "touch",
+            "/conf/app",
+        ])
+    };
+    for update in [
+        "order: stop-first",
+        "order: start-first",
+        "failure_action: rollback",
+    ] {
+        let keys = format!("{ON_HOST2}, update_config: {{{update}}}");
+        deploy_with_conf(&cluster, "./conf/app:/conf/app", &keys, "good").ok();
+        write().ok();
+        deploy_with_conf(&cluster, "./conf/app:/conf/app", &keys, "invalid").refused();
+        let output = cluster.hosts[0].skep(&["stack", "rollback", "shop"]);
+        assert!(
+            output.stderr.contains("conf/app, read-only"),
+            "{update}: {output:?}"
+        );
+        output.ok();
+        assert_eq!(mounted_conf(host), "good", "{update}");
+        write().refused();
+        assert_eq!(fs::read_to_string(&original).unwrap(), "invalid");
+    }
 }
 
 #[test]

@@ -11,6 +11,7 @@ use skep_objects::swarmkit::{
 use skep_store::{StoreObject as _, Tx};
 
 use crate::records::{Progress, Result};
+use crate::restored_files;
 use crate::specs::{self, exclusive_resources, normalized};
 
 pub struct Applier<'a> {
@@ -147,7 +148,7 @@ pub fn prepare_rollback(
     {
         spec.mode = current.mode;
     }
-    specs::mark_restored_files(spec, &current);
+    restored_files::mark(spec, &current);
     let is_same = normalized(spec) == normalized(&current);
     if !specs::runs_on_update(spec) {
         // A new service whose hook has failed must not start.

@@ -12,11 +12,13 @@ mod history;
 pub mod messages;
 mod plan;
 mod records;
+mod restored_files;
 mod rollout;
 mod server;
 mod service;
 mod specs;
 mod submit;
+mod timeouts;
 
 pub use api::ReleasesFeature;
 pub use event_loop::TaskOutput;

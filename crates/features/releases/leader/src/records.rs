@@ -60,6 +60,16 @@ pub struct Step {
     pub tasks_up: u64,
     /// The version that its spec got.
     pub spec_version: u64,
+    #[serde(default)]
+    pub rollback: Option<Attempt>,
+}
+
+/// Which version of a writable project file the tasks of a rollback get, if their node has another one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Attempt {
+    NodeFiles,
+    ReleaseFiles,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

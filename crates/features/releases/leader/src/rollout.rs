@@ -7,21 +7,15 @@ use skep_manager::LeaderServices;
 use skep_manager::support::HookStatus;
 use skep_objects::swarmkit::Task;
 use skep_objects::swarmkit::update_status::UpdateState;
-use skep_release::{Condition, PROGRESS_TIMEOUT_SECONDS, State};
+use skep_release::{Condition, State};
 use skep_store::records::NamedRecord as _;
 use skep_store::{Tx, View};
 
 use crate::apply::{Applier, is_paused, is_rolled_back};
-use crate::health::{self, Health, allowed_pause, created_at, millis};
-use crate::records::{Progress, Result, Specs, Stage, Step};
-use crate::{history, specs};
+use crate::health::{self, Health, created_at, millis};
+use crate::records::{Attempt, Progress, Result, Specs, Stage, Step};
+use crate::{history, restored_files, specs};
 
-/// A service that has failed so often since the release's last progress is not waiting for another one, if that
-/// was long enough ago for a database to initialise.
-const MAX_FAILURES: u64 = 3;
-const FAILING_TIMEOUT_MS: i64 = 90_000;
-/// For a pull, a copy of a volume, or a job.
-const BUSY_TIMEOUT_MS: i64 = 60 * 60 * 1000;
 /// Keeps a transaction small.
 const MAX_CHANGES: usize = 20;
 
@@ -50,7 +44,7 @@ pub struct Rollout<'a> {
 }
 
 impl Failure {
-    fn of(text: String, task: Option<&Arc<Task>>) -> Self {
+    pub fn of(text: String, task: Option<&Arc<Task>>) -> Self {
         let text = task
             .map(|it| format!("{text}: {}", health::cause(it)))
             .unwrap_or(text);
@@ -66,6 +60,7 @@ impl Rollout<'_> {
         let (now, before) = (millis(tx.now()), self.progress.steps.clone());
         let mut steps = before.clone();
         for step in &mut steps {
+            self.retry_with_release_files(tx, step)?;
             if let Some(end) = self.observe(tx, step, now)? {
                 return Ok(end);
             }
@@ -89,11 +84,65 @@ impl Rollout<'_> {
             ));
         }
         if is_pruned && self.progress.steps.iter().all(|it| self.is_ready(it, now)) {
+            if let Some(failure) = self.incomplete_rollback(tx) {
+                self.progress.put(tx)?;
+                return Ok(Next::Fail(failure));
+            }
             history::end(tx, &mut self.progress, State::Succeeded, String::new())?;
             return Ok(Next::Wait(now));
         }
         self.progress.put(tx)?;
         Ok(self.judge(now, self.progress.steps != before))
+    }
+
+    /// A writable project file may be data, so a rollback gives it up only if the service fails with it.
+    fn retry_with_release_files(&mut self, tx: &mut Tx, step: &mut Step) -> Result<()> {
+        if step.rollback != Some(Attempt::NodeFiles) || step.stage != Stage::Applied {
+            return Ok(());
+        }
+        let (name, spec) = (&step.service, self.specs.of(&step.service)?);
+        let Some((fallback, service)) =
+            restored_files::with_fallback(spec).zip(tx.service_by_name(name))
+        else {
+            return Ok(());
+        };
+        let has_failed = if service.spec_version.unwrap_or_default().index == step.spec_version {
+            let health = Health::of(tx, service);
+            is_paused(service) || health.up < health.wanted && !health.failed.is_empty()
+        } else {
+            is_rolled_back(service)
+        };
+        if has_failed {
+            self.progress.log(format!(
+                "Service {name} fails: retrying with the release's project files"
+            ));
+            let mut applier = Applier {
+                tx,
+                features: self.features,
+                progress: &mut self.progress,
+            };
+            applier.apply(&fallback)?;
+            let version = tx.service_by_name(name).and_then(|it| it.spec_version);
+            step.spec_version = version.unwrap_or_default().index;
+            step.rollback = Some(Attempt::ReleaseFiles);
+        }
+        Ok(())
+    }
+
+    fn incomplete_rollback(&self, view: &View) -> Option<Failure> {
+        let mut steps = self
+            .progress
+            .steps
+            .iter()
+            .filter(|it| it.rollback.is_some());
+        let warning = steps.find_map(|it| {
+            restored_files::not_restored(view, view.service_by_name(&it.service)?)
+        })?;
+        let text = format!(
+            "the services run, but the rollback is incomplete: {warning}. \
+             If that is configuration, undo the edit, mount it with :ro and deploy again"
+        );
+        Some(Failure::of(text, None))
     }
 
     /// A service that was ready may have failed while the release waited for others.
@@ -279,100 +328,5 @@ impl Rollout<'_> {
             }
         }
         are_met
-    }
-
-    /// The start and the length of the time limit.
-    fn timeout(&self, now: i64, has_hook: bool, is_busy: bool) -> (i64, i64) {
-        let since = self.resumed_at.max(self.progress.progressed_at);
-        match self.progress.options.timeout_seconds {
-            Some(seconds) => (
-                (self.progress.release.created + 1) * 1000,
-                i64::from(seconds) * 1000,
-            ),
-            // Hooks have their own timeouts.
-            None if has_hook || !self.progress.has_begun => (now, BUSY_TIMEOUT_MS),
-            None if is_busy => (since, BUSY_TIMEOUT_MS),
-            None => {
-                let pause = self.specs.iter().map(allowed_pause).max();
-                (
-                    since.saturating_add(pause.unwrap_or(0)),
-                    i64::from(PROGRESS_TIMEOUT_SECONDS) * 1000,
-                )
-            }
-        }
-    }
-
-    /// Whether the release keeps waiting, and for how long.
-    fn judge(&self, now: i64, has_progressed: bool) -> Next {
-        let Progress {
-            steps,
-            progressed_at,
-            ..
-        } = &self.progress;
-        let unready = Vec::from_iter(self.health.iter().filter(|it| !it.1.is_ready(now)));
-        let hook = steps.iter().find(|it| it.stage == Stage::HookRuns);
-        let has_waited = self.progress.options.timeout_seconds.is_none()
-            && now - progressed_at >= FAILING_TIMEOUT_MS;
-        let is_failing = |it: &Health| {
-            let recent = it
-                .failed
-                .iter()
-                .filter(|it| created_at(it) >= *progressed_at)
-                .count();
-            it.has_given_up
-                || has_waited
-                    && it.up < it.wanted
-                    && recent as u64 >= MAX_FAILURES * (it.wanted - it.up)
-        };
-        if let Some((name, health)) = unready.first()
-            && hook.is_none()
-            && !has_progressed
-            && self.health.values().all(|it| it.listens_at <= now)
-            && unready.iter().all(|it| is_failing(it.1))
-        {
-            let how = if health.has_given_up {
-                "has failed and is not restarted"
-            } else {
-                "keeps failing"
-            };
-            return Next::Fail(Failure::of(
-                format!("service {name} {how}"),
-                health.culprit(),
-            ));
-        }
-        let (start, timeout) =
-            self.timeout(now, hook.is_some(), unready.iter().any(|it| it.1.is_busy));
-        let deadline = start.saturating_add(timeout);
-        if now < deadline {
-            let stable = unready
-                .iter()
-                .flat_map(|it| [it.1.stable_at, it.1.overdue_at().unwrap_or(0)])
-                .chain(self.health.values().map(|it| it.listens_at))
-                .filter(|it| *it > now);
-            return Next::Wait(stable.fold(deadline, i64::min));
-        }
-        let slowest = unready
-            .iter()
-            .find(|it| it.1.culprit().is_some())
-            .or(unready.first());
-        let waiting = steps
-            .iter()
-            .find(|it| it.stage < Stage::Applied)
-            .map_or("", |it| &it.service);
-        let (what, task) = match (hook, slowest) {
-            (Some(step), _) => (
-                format!("the pre-deploy hook of {} did not end", step.service),
-                None,
-            ),
-            (_, Some((name, health))) => (
-                format!("service {name} did not become ready"),
-                health.culprit(),
-            ),
-            _ => (format!("service {waiting} was not deployed"), None),
-        };
-        Next::Fail(Failure::of(
-            format!("{what} within {}s", timeout / 1000),
-            task,
-        ))
     }
 }

@@ -6,10 +6,11 @@ use std::sync::Arc;
 use skep_objects::SCHEDULE_LABEL;
 use skep_objects::jobs::CRONJOB_SCHEDULE;
 use skep_objects::labels::STACK;
-use skep_objects::project_files::{READ_ONLY_MODE, RESTORED_MODE, has_mode, mount_target};
-use skep_objects::swarmkit::secret_reference::Target;
+use skep_objects::project_files::mount_target;
 use skep_objects::swarmkit::{SecretReference, Service, ServiceSpec, service_spec::Mode};
 use skep_store::View;
+
+use crate::restored_files::unmarked;
 
 pub fn name(spec: &ServiceSpec) -> &str {
     spec.annotations.as_ref().map_or("", |it| &it.name)
@@ -57,33 +58,10 @@ pub fn normalized(spec: &ServiceSpec) -> ServiceSpec {
     if let Some(container) = task.container_spec_mut() {
         (container.pull_options, container.image_resolution) = (None, None);
         for secret in &mut container.secrets {
-            replace_mode(secret, RESTORED_MODE, READ_ONLY_MODE);
+            *secret = unmarked(secret);
         }
     }
     spec
-}
-
-/// Marks the read-only project files that a rollback restores, so that every task is replaced by one with its own copy.
-/// Even a task that a failed update has not reached may have mounted the edited project.
-pub fn mark_restored_files(spec: &mut ServiceSpec, current: &ServiceSpec) {
-    let running = current
-        .container_spec()
-        .into_iter()
-        .flat_map(|it| &it.secrets);
-    let own = spec.task.as_mut().and_then(|it| it.container_spec_mut());
-    for secret in own.into_iter().flat_map(|it| &mut it.secrets) {
-        if !running.clone().any(|it| it == secret) {
-            replace_mode(secret, READ_ONLY_MODE, RESTORED_MODE);
-        }
-    }
-}
-
-fn replace_mode(secret: &mut SecretReference, old: u32, new: u32) {
-    if has_mode(secret, old)
-        && let Some(Target::File(file)) = &mut secret.target
-    {
-        file.mode = new;
-    }
 }
 
 /// Whether the service has the spec's image, command, variables and files. It may have been scaled or restarted.
@@ -100,7 +78,7 @@ pub fn runs(service: &Service, spec: &ServiceSpec) -> bool {
                 &it.command,
                 &it.args,
                 &it.env,
-                &it.secrets,
+                Vec::from_iter(it.secrets.iter().map(unmarked)),
                 &it.configs,
             )
         });

@@ -11,7 +11,7 @@ use skep_store::{StoreObject as _, Tx};
 use crate::apply::{is_rolled_back, prepare_rollback};
 use crate::health::millis;
 use crate::messages::{Action, Deployment, Submission};
-use crate::records::{Entry, Progress, Result, Specs, Stage, Step};
+use crate::records::{Attempt, Entry, Progress, Result, Specs, Stage, Step};
 use crate::specs::{self, services_of};
 use crate::{check, history, plan};
 
@@ -151,7 +151,10 @@ fn roll_back(
             listed.push((name.clone(), Stage::Waiting));
         }
     }
-    let steps = plan::steps(tx, &all, listed)?;
+    let mut steps = plan::steps(tx, &all, listed)?;
+    for step in &mut steps {
+        step.rollback = Some(Attempt::NodeFiles);
+    }
     let options = Options {
         request_id: request.request_id.clone(),
         description: format!("rollback to {}", target.release.number),

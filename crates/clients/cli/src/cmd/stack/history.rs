@@ -3,7 +3,6 @@
 use serde_json::json;
 use skep_client::escape;
 use skep_objects::ids::new_id;
-use skep_objects::project_files::NOT_COPIED;
 use skep_release::{Release, RollbackRequest};
 
 use super::deploy::manager_only;
@@ -85,19 +84,8 @@ pub(super) async fn rollback(context: &Context, matches: &Matches) -> Result<(),
         timeout_seconds: release::timeout_seconds(matches),
     };
     manager_only(context).await?;
-    let before = release::task_warnings(releases).await.unwrap_or_default();
     let accepted = releases.post("rollback", &request).await.map_err(explain)?;
-    let after = release::follow(releases, accepted).await?;
-    if after
-        .difference(&before)
-        .any(|it| it.starts_with(NOT_COPIED))
-    {
-        return Err(CliError::new(
-            "The rollback is incomplete: these files are mounted writable, so they may hold data and were not replaced. \
-             Restore them in the project and deploy again. Files that are mounted with :ro are rolled back.",
-        ));
-    }
-    Ok(())
+    release::follow(releases, accepted).await
 }
 
 fn release_number(matches: &Matches) -> Result<Option<u64>, CliError> {

@@ -111,25 +111,22 @@ pub(super) async fn submit(
     }
     let mut accepted = releases.post("releases", &request).await?;
     accepted.warnings.splice(..0, warnings);
-    follow(releases, accepted).await.map(drop)
+    follow(releases, accepted).await
 }
 
-/// Also prints and returns the [`task_warnings`].
-pub(super) async fn follow(
-    releases: Releases<'_>,
-    accepted: Accepted,
-) -> Result<BTreeSet<String>, CliError> {
+/// Also prints the [`task_warnings`].
+pub(super) async fn follow(releases: Releases<'_>, accepted: Accepted) -> Result<(), CliError> {
     let result = releases.follow(accepted).await;
     // The result stands, even if no manager answers now.
     let warnings = task_warnings(releases).await.unwrap_or_default();
     for warning in &warnings {
         releases.context.warn(&format!("WARNING: {warning}"));
     }
-    result.map(|()| warnings)
+    result
 }
 
 /// What is wrong with tasks that run, such as a start without their data.
-pub(super) async fn task_warnings(releases: Releases<'_>) -> Result<BTreeSet<String>, CliError> {
+async fn task_warnings(releases: Releases<'_>) -> Result<BTreeSet<String>, CliError> {
     let filter = of_stack(releases.stack);
     let tasks = in_time(remove::list(releases.context, "/tasks", &filter)).await?;
     Ok(decode::<Vec<Task>>(tasks.into())?

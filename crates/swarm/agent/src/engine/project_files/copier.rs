@@ -29,6 +29,16 @@ pub(super) struct Copier<'a> {
 }
 
 impl<'a> Copier<'a> {
+    fn new(markers: &'a Path, wanted: &Entry, is_writable: bool) -> Self {
+        Self {
+            markers,
+            is_writable_file: is_writable && !wanted.is_dir(),
+            is_writable,
+            is_new: false,
+            kept: Vec::new(),
+        }
+    }
+
     /// Returns the paths that did not get the project's version.
     pub(super) fn run(
         markers: &'a Path,
@@ -37,13 +47,7 @@ impl<'a> Copier<'a> {
         is_writable: bool,
     ) -> io::Result<Vec<PathBuf>> {
         fs::create_dir_all(markers)?;
-        let mut copier = Self {
-            markers,
-            is_writable_file: is_writable && !wanted.is_dir(),
-            is_writable,
-            is_new: false,
-            kept: Vec::new(),
-        };
+        let mut copier = Self::new(markers, wanted, is_writable);
         let (parent, name) = path
             .parent()
             .zip(path.file_name())
@@ -63,6 +67,26 @@ impl<'a> Copier<'a> {
         copier.is_new = !at.exists() || is_empty && !is_writable;
         copier.update(&at, path, Some(wanted), false)?;
         Ok(copier.kept)
+    }
+
+    /// Whether `path` is a text file with another deployment's version, which nothing has changed since.
+    pub(super) fn has_other_version(
+        markers: &'a Path,
+        path: &Path,
+        wanted: &Entry,
+    ) -> io::Result<bool> {
+        let copier = Self::new(markers, wanted, true);
+        let is_text =
+            |it: &Entry| !it.is_symlink() && content(it).is_some_and(|it| !it.contains(&0));
+        // An empty file is a placeholder for data.
+        Ok(is_text(wanted)
+            && !wanted.data.is_empty()
+            && read(path)?.is_some_and(|it| {
+                is_text(&it)
+                    && it.data != wanted.data
+                    && !copier.is_own(path, &it)
+                    && copier.had_version(path, &it)
+            }))
     }
 
     /// `at` reaches `path` through its open parent. Beside the node's own data, only text is updated: a file of a database

@@ -2,6 +2,7 @@
 //!
 //! What no service writes to, and the node does not have, goes to a directory of the task instead. Then a hook, an update or
 //! another stack cannot change the files of running tasks. After a rollback, it goes there even if the node has the path.
+//! So does a writable text file with which the tasks of a rollback have failed. These copies are always mounted read-only.
 
 mod copier;
 mod users;
@@ -15,8 +16,9 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use skep_objects::problems::list;
-use skep_objects::project_files::{Entry, NOT_COPIED, RESTORED_MODE, has_mode, mount_target};
-use skep_objects::swarmkit::secret_reference::Target;
+use skep_objects::project_files::{
+    Entry, FALLBACK, NOT_COPIED, RESTORED, WRITABLE, flags, mount_target,
+};
 use skep_objects::swarmkit::{ContainerSpec, Task, mount};
 use tracing::warn;
 
@@ -41,7 +43,7 @@ pub(super) enum Scope {
     All,
 }
 
-/// Returns the warning for the task, if the node has kept other files.
+/// Returns the warning for the task, if it does not get the files that it asks for.
 pub(super) async fn copy(
     host: &Host,
     task: &Task,
@@ -51,7 +53,7 @@ pub(super) async fn copy(
     let Some(spec) = container_spec(task) else {
         return Ok(None);
     };
-    let mut missed = Vec::new();
+    let (mut missed, mut read_only) = (Vec::new(), Vec::new());
     for mount in &spec.mounts {
         let target = Some(mount.target.as_str());
         let reference = spec.secrets.iter().find(|it| mount_target(it) == target);
@@ -62,21 +64,27 @@ pub(super) async fn copy(
         let is_rollback = secret
             .as_ref()
             .is_some_and(|it| host.file_versions.is_rollback(it))
-            || has_mode(reference, RESTORED_MODE);
+            || flags(reference) & RESTORED != 0;
         let secret = secret
             .and_then(|it| it.spec.clone())
             .ok_or_else(|| missing("secret", &reference.secret_name))?;
         let markers = host.engine.config().data_root.join("project-files");
         let (source, is_writable) = (mount.source.clone(), !mount.readonly);
-        let is_shared = is_writable
-            || matches!(&reference.target, Some(Target::File(it)) if it.mode & 0o200 != 0);
+        let is_shared = is_writable || flags(reference) & WRITABLE != 0;
+        let is_fallback = flags(reference) & FALLBACK != 0;
         let private = private_path(host, &task.id, &mount.target);
+        if is_shared && private.exists() {
+            read_only.push(mount.source.as_str());
+        }
         let copying = tokio::task::spawn_blocking(move || {
-            if scope == Scope::Missing
-                && !is_shared
-                && (is_rollback || !Path::new(&source).exists())
-            {
-                return copy_privately(&private, &Entry::unpack(&secret.data)?);
+            let (path, entry) = (Path::new(&source), Entry::unpack(&secret.data)?);
+            let is_private = scope == Scope::Missing
+                && match is_shared {
+                    true => is_fallback && Copier::has_other_version(&markers, path, &entry)?,
+                    false => is_rollback || !path.exists(),
+                };
+            if is_private {
+                return copy_privately(&private, &entry);
             }
             if private.exists() {
                 return Ok(Vec::new());
@@ -84,11 +92,10 @@ pub(super) async fn copy(
             let _turn = COPYING
                 .try_lock_for(COPY_TIMEOUT)
                 .ok_or(ErrorKind::TimedOut)?;
-            let path = Path::new(&source);
             if scope == Scope::Missing && path.exists() {
                 return Ok(Vec::new());
             }
-            Copier::run(&markers, path, &Entry::unpack(&secret.data)?, is_writable)
+            Copier::run(&markers, path, &entry, is_writable)
         });
         let kept = match tokio::time::timeout(COPY_TIMEOUT, copying).await {
             Ok(joined) => joined.map_err(std::io::Error::other).and_then(|it| it),
@@ -102,13 +109,22 @@ pub(super) async fn copy(
             missed.push(path.display().to_string());
         }
     }
-    Ok((!missed.is_empty()).then(|| {
-        format!(
-            "{NOT_COPIED}, because {} has its own data there: {}",
-            host.engine.describe_host().hostname,
-            list(missed.iter().map(String::as_str))
-        )
-    }))
+    Ok(warning(host, &missed, &read_only))
+}
+
+fn warning(host: &Host, missed: &[String], read_only: &[&str]) -> Option<String> {
+    let node = || host.engine.describe_host().hostname;
+    if !missed.is_empty() {
+        let paths = list(missed.iter().map(String::as_str));
+        return Some(format!(
+            "{NOT_COPIED}, because {} has its own data there: {paths}",
+            node()
+        ));
+    }
+    (!read_only.is_empty()).then(|| format!(
+        "until the next deployment, the task has the old version of {}, read-only, because it failed with the one on {}",
+        list(read_only.iter().copied()), node()
+    ))
 }
 
 /// Gives the mounts for which [`copy`] has made a private copy that source.
@@ -122,6 +138,8 @@ pub(super) fn mount_private_copies(host: &Host, task: &str, spec: &mut Container
         let private = private_path(host, task, &mount.target);
         if private.exists() {
             mount.source = private.display().to_string();
+            // A write would be lost with the task.
+            mount.readonly = true;
             // The engine refuses the default propagation below its data root.
             mount.bind_options = None;
         }

@@ -95,3 +95,28 @@ fn a_deleted_file_stays_deleted_and_a_binary_one_stays() {
     copy(root, &[("install", "1")]);
     assert_eq!(listing(root), "install=1");
 }
+
+#[test]
+fn a_fallback_hides_only_text_that_is_as_it_was_deployed() {
+    for (old, deployed, now, is_hidden) in [
+        ("good", "bad", "bad", true),
+        ("good", "", "", true),
+        ("good", "good", "good", false),
+        ("1 row", "2 rows", "3 rows", false),
+        ("", "1 row", "1 row", false),
+        ("\0a", "\0b", "\0b", false),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let (markers, path) = (dir.path().join("markers"), dir.path().join("file"));
+        let entry = |data: &str| Entry {
+            mode: 0o100_644,
+            data: data.into(),
+            ..Entry::default()
+        };
+        fs::write(&path, deployed).unwrap();
+        Copier::run(&markers, &path, &entry(deployed), true).unwrap();
+        fs::write(&path, now).unwrap();
+        let found = Copier::has_other_version(&markers, &path, &entry(old));
+        assert_eq!(found.unwrap(), is_hidden, "{now:?}");
+    }
+}

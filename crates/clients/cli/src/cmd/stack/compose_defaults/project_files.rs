@@ -10,7 +10,7 @@ use std::path::Path;
 use base64::Engine as _;
 use serde_json::{Value, json};
 use skep_objects::local_data::is_data_path;
-use skep_objects::project_files::{Entry, MAX_BYTES, PREFIX, READ_ONLY_MODE};
+use skep_objects::project_files::{Entry, MAX_BYTES, PREFIX, READ_ONLY_MODE, WRITABLE};
 
 use super::{current, is_enabled, short_hash};
 use crate::cmd::objects::text;
@@ -188,7 +188,7 @@ fn needs_copy(spec: &Value, source: &str, running: &[Value]) -> bool {
 
 /// The mode tells the node whether any service of the stack can write to the source.
 fn add_references(spec: &mut Value, source: &str, secret: &str, is_written: bool) {
-    let mode = if is_written { 0o600 } else { READ_ONLY_MODE };
+    let mode = READ_ONLY_MODE | if is_written { WRITABLE } else { 0 };
     let mut all = Vec::from_iter(items(spec, SECRETS).cloned());
     for target in targets(spec, source) {
         let file = json!({"Name": target, "UID": "0", "GID": "0", "Mode": mode});

@@ -1,0 +1,111 @@
+//! Decides how long a running release keeps waiting. Times are milliseconds since 1970.
+
+use skep_release::PROGRESS_TIMEOUT_SECONDS;
+
+use crate::health::{Health, allowed_pause, created_at};
+use crate::records::{Progress, Stage};
+use crate::rollout::{Failure, Next, Rollout};
+
+/// A service that has failed so often since the release's last progress is not waiting for another one, if that
+/// was long enough ago for a database to initialise.
+const MAX_FAILURES: u64 = 3;
+const FAILING_TIMEOUT_MS: i64 = 90_000;
+/// For a pull, a copy of a volume, or a job.
+const BUSY_TIMEOUT_MS: i64 = 60 * 60 * 1000;
+
+impl Rollout<'_> {
+    /// The start and the length of the time limit.
+    fn timeout(&self, now: i64, has_hook: bool, is_busy: bool) -> (i64, i64) {
+        let since = self.resumed_at.max(self.progress.progressed_at);
+        match self.progress.options.timeout_seconds {
+            Some(seconds) => (
+                (self.progress.release.created + 1) * 1000,
+                i64::from(seconds) * 1000,
+            ),
+            // Hooks have their own timeouts.
+            None if has_hook || !self.progress.has_begun => (now, BUSY_TIMEOUT_MS),
+            None if is_busy => (since, BUSY_TIMEOUT_MS),
+            None => {
+                let pause = self.specs.iter().map(allowed_pause).max();
+                (
+                    since.saturating_add(pause.unwrap_or(0)),
+                    i64::from(PROGRESS_TIMEOUT_SECONDS) * 1000,
+                )
+            }
+        }
+    }
+
+    /// Whether the release keeps waiting, and for how long.
+    pub fn judge(&self, now: i64, has_progressed: bool) -> Next {
+        let Progress {
+            steps,
+            progressed_at,
+            ..
+        } = &self.progress;
+        let unready = Vec::from_iter(self.health.iter().filter(|it| !it.1.is_ready(now)));
+        let hook = steps.iter().find(|it| it.stage == Stage::HookRuns);
+        let has_waited = self.progress.options.timeout_seconds.is_none()
+            && now - progressed_at >= FAILING_TIMEOUT_MS;
+        let is_failing = |it: &Health| {
+            let recent = it
+                .failed
+                .iter()
+                .filter(|it| created_at(it) >= *progressed_at)
+                .count();
+            it.has_given_up
+                || has_waited
+                    && it.up < it.wanted
+                    && recent as u64 >= MAX_FAILURES * (it.wanted - it.up)
+        };
+        if let Some((name, health)) = unready.first()
+            && hook.is_none()
+            && !has_progressed
+            && self.health.values().all(|it| it.listens_at <= now)
+            && unready.iter().all(|it| is_failing(it.1))
+        {
+            let how = if health.has_given_up {
+                "has failed and is not restarted"
+            } else {
+                "keeps failing"
+            };
+            return Next::Fail(Failure::of(
+                format!("service {name} {how}"),
+                health.culprit(),
+            ));
+        }
+        let (start, timeout) =
+            self.timeout(now, hook.is_some(), unready.iter().any(|it| it.1.is_busy));
+        let deadline = start.saturating_add(timeout);
+        if now < deadline {
+            let stable = unready
+                .iter()
+                .flat_map(|it| [it.1.stable_at, it.1.overdue_at().unwrap_or(0)])
+                .chain(self.health.values().map(|it| it.listens_at))
+                .filter(|it| *it > now);
+            return Next::Wait(stable.fold(deadline, i64::min));
+        }
+        let slowest = unready
+            .iter()
+            .find(|it| it.1.culprit().is_some())
+            .or(unready.first());
+        let waiting = steps
+            .iter()
+            .find(|it| it.stage < Stage::Applied)
+            .map_or("", |it| &it.service);
+        let (what, task) = match (hook, slowest) {
+            (Some(step), _) => (
+                format!("the pre-deploy hook of {} did not end", step.service),
+                None,
+            ),
+            (_, Some((name, health))) => (
+                format!("service {name} did not become ready"),
+                health.culprit(),
+            ),
+            _ => (format!("service {waiting} was not deployed"), None),
+        };
+        Next::Fail(Failure::of(
+            format!("{what} within {}s", timeout / 1000),
+            task,
+        ))
+    }
+}
