@@ -5,6 +5,7 @@
 //! case.
 
 use std::borrow::Cow;
+use std::cmp::Reverse;
 use std::sync::Arc;
 
 use skep_objects::swarmkit::{
@@ -28,6 +29,8 @@ pub enum Key<S> {
     Config(S),
     /// Kind of a resource.
     Kind(S),
+    /// Name of a service's image that has a digest, and when it was resolved. Earlier releases have not stored that.
+    Image(S, Option<Reverse<i64>>),
 }
 
 /// A key that borrows from the object.
@@ -45,6 +48,7 @@ impl KeyRef<'_> {
             Key::Secret(id) => Key::Secret(own(id)),
             Key::Config(id) => Key::Config(own(id)),
             Key::Kind(kind) => Key::Kind(own(kind)),
+            Key::Image(name, time) => Key::Image(own(name), *time),
         }
     }
 }
@@ -103,6 +107,15 @@ impl IndexedObject for Service {
         let Some(spec) = &self.spec else { return };
         if let Some(task) = &spec.task {
             spec_keys(task, keys);
+        }
+        if let Some(container) = spec.container_spec()
+            && let Some((name, _)) = container.image.split_once('@')
+        {
+            let time = container
+                .image_resolution
+                .as_ref()
+                .map(|it| Reverse(it.unix_nanos));
+            keys.push(Key::Image(name.into(), time));
         }
         // Docker before API 1.44 kept a service's networks beside its task's.
         #[allow(deprecated)]

@@ -90,7 +90,7 @@ impl<T: StoreObject + TableObject> Table<T> {
             .map(|(_, o)| o)
     }
 
-    fn starting_at(
+    pub(crate) fn starting_at(
         &self,
         keys: std::ops::RangeFrom<OwnedKey>,
     ) -> impl Iterator<Item = (&OwnedKey, &Arc<T>)> {

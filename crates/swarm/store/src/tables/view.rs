@@ -193,6 +193,18 @@ impl View {
         self.tables.services.by_key(&Key::Config(config.into()))
     }
 
+    /// Services whose image is `NAME@DIGEST`: those without an `image_resolution`, then the others from the latest one.
+    pub fn services_by_image<'a>(
+        &'a self,
+        name: &'a str,
+    ) -> impl Iterator<Item = &'a Arc<Service>> {
+        self.tables
+            .services
+            .starting_at(Key::Image(name.into(), None)..)
+            .take_while(move |(key, _)| matches!(key, Key::Image(it, _) if **it == *name))
+            .map(|(_, service)| service)
+    }
+
     /// Resources of a kind (the name of an extension).
     pub fn resources_by_kind<'a>(
         &'a self,

@@ -1,8 +1,8 @@
 //! Objects are found by their names and by what refers to them.
 
 use skep_objects::swarmkit::{
-    ContainerSpec, NetworkAttachmentConfig, Node, NodeDescription, SecretReference, Task, TaskSpec,
-    TaskState, task_spec,
+    ContainerSpec, ImageResolution, NetworkAttachmentConfig, Node, NodeDescription,
+    SecretReference, Task, TaskSpec, TaskState, task_spec,
 };
 use skep_store::Store;
 
@@ -134,4 +134,27 @@ pub(super) fn node_of(id: &str, bytes: usize) -> Node {
         description: Some(description),
         ..Node::default()
     }
+}
+
+#[tokio::test]
+async fn services_are_found_by_image_with_the_latest_resolution_first() {
+    let store = Store::in_memory();
+    for (id, image, time) in [
+        ("a", "web:1@x", Some(1)),
+        ("b", "web:1@y", Some(2)),
+        ("c", "web:1@z", None),
+        ("d", "web:10@x", Some(3)),
+        ("e", "web:1", None),
+    ] {
+        let (mut service, mut container) = (service(id, id), ContainerSpec::with_image(image));
+        container.image_resolution = time.map(|unix_nanos| ImageResolution {
+            unix_nanos,
+            ..ImageResolution::default()
+        });
+        service.spec.as_mut().unwrap().task = Some(TaskSpec::with_container(container).into());
+        write(&store, |tx| tx.create_service(service)).await;
+    }
+    let view = store.view();
+    let found = view.services_by_image("web:1").map(|it| it.id.as_str());
+    assert_eq!(Vec::from_iter(found), ["c", "b", "a"]);
 }

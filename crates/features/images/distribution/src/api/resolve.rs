@@ -134,13 +134,14 @@ pub async fn describe(call: &Call, name: &Reference) -> Result<Distribution, Ima
 
 /// The credentials of a service that runs this name.
 fn stored_credentials(api: &Daemon, name: &Reference) -> Option<RegistryAuth> {
-    let (view, prefix) = (api.swarm.view().ok()?, format!("{}@", name.familiar()));
-    view.services().find_map(|service| {
-        let container = service.spec.as_ref()?.task.as_ref()?.container_spec()?;
-        let options = container
+    let (view, name) = (api.swarm.view().ok()?, name.familiar());
+    view.services_by_image(&name).find_map(|service| {
+        let options = service
+            .spec
+            .as_ref()?
+            .container_spec()?
             .pull_options
-            .as_ref()
-            .filter(|_| container.image.starts_with(&prefix))?;
+            .as_ref()?;
         RegistryAuth::decode(&options.registry_auth)
             .ok()
             .filter(|it| !it.is_empty())
@@ -235,26 +236,26 @@ async fn in_swarm(
 
 /// The latest resolution of a name that a service runs.
 pub fn newest_deployed(api: &Daemon, name: &Reference) -> Option<Resolved> {
-    let (view, prefix) = (api.swarm.view().ok()?, format!("{}@", name.familiar()));
-    let of_service = |service: &Service| {
-        let container = service.spec.as_ref()?.task.as_ref()?.container_spec()?;
-        let digest = container.image.strip_prefix(&prefix)?.to_owned();
-        let (is_from_registry, tag_nanos) = match &container.image_resolution {
-            Some(_) => container
-                .resolved()
-                .map(|it| (it.is_from_registry, it.unix_nanos))?,
-            None => (false, deployed_at(&view, service, &container.image)?),
-        };
-        Some(Resolved {
-            digest,
-            is_from_registry,
-            tag_nanos,
-            ..Resolved::default()
-        })
-    };
-    view.services()
-        .filter_map(|it| of_service(it))
-        .max_by_key(|it| it.tag_nanos)
+    let (view, name) = (api.swarm.view().ok()?, name.familiar());
+    let mut candidates = Vec::new();
+    for service in view.services_by_image(&name) {
+        let container = service.spec.as_ref()?.container_spec()?;
+        if let Some(it) = container.resolved() {
+            candidates.push((it.unix_nanos, it.is_from_registry, container));
+            break;
+        }
+        if container.image_resolution.is_none() {
+            let time = deployed_at(&view, service, &container.image);
+            candidates.extend(time.map(|it| (it, false, container)));
+        }
+    }
+    let (tag_nanos, is_from_registry, container) = candidates.into_iter().max_by_key(|it| it.0)?;
+    Some(Resolved {
+        digest: container.image_digest()?.to_owned(),
+        is_from_registry,
+        tag_nanos,
+        ..Resolved::default()
+    })
 }
 
 /// Earlier releases have not stored when they resolved a name. It was before the first task with that image, whereas the
