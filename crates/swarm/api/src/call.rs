@@ -163,11 +163,8 @@ pub fn ok<T: Serialize>(value: &T) -> Result<Response> {
 }
 
 /// A list that may be long, with status 200.
-pub fn list<T>(rows: &[T]) -> Result<Response>
-where
-    [T]: ToJson,
-{
-    encoded(StatusCode::OK, rows.to_json())
+pub fn list<T: ToJson>(rows: impl IntoIterator<Item = T>) -> Result<Response> {
+    encoded(StatusCode::OK, T::to_json(&mut rows.into_iter()))
 }
 
 /// An answer whose body is still being made.

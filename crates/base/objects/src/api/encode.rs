@@ -40,10 +40,10 @@ pub fn rfc3339_nano(time: OffsetDateTime) -> String {
 }
 
 fn push_digits(text: &mut String, number: u32, width: u32) {
-    for place in (0..width).rev() {
-        let digit = number / 10_u32.pow(place) % 10;
-        text.extend(char::from_digit(digit, 10));
+    if width > 1 {
+        push_digits(text, number / 10, width - 1);
     }
+    text.extend(char::from_digit(number % 10, 10));
 }
 
 /// A protobuf timestamp as Go prints it; none is the Unix epoch, as in moby's conversion.

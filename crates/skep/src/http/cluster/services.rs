@@ -36,21 +36,24 @@ async fn list(call: &Call) -> Result<Response> {
     let manager = call.api.manager()?;
     let wanted = call.query.filters()?;
     let filters = Some(filters::services(&wanted)?);
-    let services = ask!(
+    let mut services = ask!(
         manager,
         list_services,
         proto::ListServicesRequest { filters }
     )?
     .services;
-    let mut rows: Vec<api::Service> = services
-        .iter()
-        .filter(|service| mode_matches(&wanted, service))
-        .map(service::from_service)
-        .collect();
+    services.retain(|service| mode_matches(&wanted, service));
+    let mut statuses = None;
     if call.version.knows(41, call.query.given("status")).is_some() && call.query.flag("status") {
-        add_statuses(&manager, &mut rows).await?;
+        statuses = Some(statuses_by_id(&manager, &services).await?);
     }
-    call::list(&rows)
+    call::list(services.into_iter().map(|service| {
+        let mut row = service::from_service(&service);
+        row.service_status = statuses
+            .as_mut()
+            .map(|it| it.remove(&row.id).unwrap_or_default());
+        row
+    }))
 }
 
 /// Managers do not filter by mode.
@@ -65,23 +68,22 @@ fn mode_matches(filters: &Filters, service: &proto::Service) -> bool {
     filters.exact("mode", word)
 }
 
-async fn add_statuses(manager: &Manager, rows: &mut [api::Service]) -> Result<()> {
-    let services = rows.iter().map(|service| service.id.clone()).collect();
+async fn statuses_by_id(
+    manager: &Manager,
+    services: &[proto::Service],
+) -> Result<BTreeMap<String, api::ServiceStatus>> {
+    let services = services.iter().map(|service| service.id.clone()).collect();
     let request = proto::ListServiceStatusesRequest { services };
     let statuses = ask!(manager, list_service_statuses, request)?.statuses;
-    let statuses: BTreeMap<_, _> = statuses
-        .into_iter()
-        .map(|status| (status.service_id.clone(), status))
-        .collect();
-    for row in rows {
-        let status = statuses.get(&row.id).cloned().unwrap_or_default();
-        row.service_status = Some(api::ServiceStatus {
-            running_tasks: status.running_tasks,
-            desired_tasks: status.desired_tasks,
-            completed_tasks: status.completed_tasks,
-        });
-    }
-    Ok(())
+    let converted = statuses.into_iter().map(|it| {
+        let status = api::ServiceStatus {
+            running_tasks: it.running_tasks,
+            desired_tasks: it.desired_tasks,
+            completed_tasks: it.completed_tasks,
+        };
+        (it.service_id, status)
+    });
+    Ok(converted.collect())
 }
 
 async fn inspect(call: &Call, id: &str) -> Result<Response> {

@@ -34,7 +34,7 @@ async fn list(call: &Call) -> Result<Response> {
         filters: Some(filters),
     };
     let tasks = ask!(manager, list_tasks, request)?.tasks;
-    call::list(&tasks.into_iter().map(shown).collect::<Vec<_>>())
+    call::list(tasks.into_iter().map(shown))
 }
 
 /// Leaves out an ingress address that only the reverse proxy uses. Traefik would choose it, and not reach it.

@@ -151,7 +151,7 @@ async fn list(call: Call) -> Result<Response> {
     let mut rows = call.api.engine.list(&options).await?;
     rows.iter_mut()
         .for_each(|row| answers::row(call.version, row));
-    call::list(&rows)
+    call::list(rows)
 }
 
 async fn create(mut call: Call) -> Result<Response> {
