@@ -15,7 +15,7 @@ printf 'FROM web\nRUN echo first >/www/index.html\n' >Dockerfile
 export DOCKER_HOST=unix:///run/skep/skep.sock
 docker build -t shop . && docker service create --quiet --name shop --replicas 6 -p 8080:80 shop 2>warnings
 silent "could not be accessed" cat warnings
-says @sha256: docker service inspect shop
+says sha256: skep service inspect --pretty shop
 
 ### b: it runs here
 [ "$(skep ps -q | wc -l)" = 3 ]

@@ -76,9 +76,11 @@ impl Ssh {
 
     /// Runs a script with bash, which has no input; standard output has its errors too.
     pub fn script(&self, script: &str, deadline: Duration) -> Result<Output> {
+        // Stopping only the client would leave the script running, with its output open.
+        let seconds = deadline.as_secs();
         let mut child = self
-            .client(deadline)
-            .arg("f=$(mktemp /run/step.XXXXXX); cat >$f; bash $f </dev/null 2>&1; c=$?; rm -f $f; exit $c")
+            .client(deadline + Duration::from_secs(10))
+            .arg(format!("f=$(mktemp /run/step.XXXXXX); cat >$f; timeout -k 5 {seconds} bash $f </dev/null 2>&1; c=$?; rm -f $f; exit $c"))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
