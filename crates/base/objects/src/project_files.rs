@@ -21,8 +21,6 @@ pub const READ_ONLY_MODE: u32 = 0o400;
 pub const WRITABLE: u32 = 0o200;
 /// A flag in the mode: a stack's rollback has restored this version.
 pub const RESTORED: u32 = 0o100;
-/// A flag in the mode: after a rollback, a task has failed with its node's version of writable files.
-pub const FALLBACK: u32 = 0o010;
 /// The limit for the content of all files.
 pub const MAX_BYTES: u64 = 8 << 20;
 /// The limit of a secret.

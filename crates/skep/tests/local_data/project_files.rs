@@ -127,6 +127,10 @@ fn deploy_with_conf(cluster: &Cluster, mount: &str, keys: &str, content: &str) -
     cluster.hosts[0].skep(&["stack", "deploy", "--detach=false", "-c", &file, "shop"])
 }
 
+fn in_app(host: &Host, script: &str) -> Output {
+    host.docker(&["exec", &containers(host, "shop_app")[0], "sh", "-c", script])
+}
+
 fn mounted_conf(host: &Host) -> String {
     docker(
         host,
@@ -154,6 +158,8 @@ fn a_rollback_on_the_node_that_has_the_project_restores_its_files_or_fails() {
 
     for content in ["old", "new"] {
         deploy_with_conf(&cluster, "./conf/app:/conf/app", ON_HOST2, content).ok();
+        // With the edit, the file may be configuration or data.
+        in_app(&cluster.hosts[1], ": >>/conf/app").ok();
     }
     let error = manager.skep(&["stack", "rollback", "shop"]).refused();
     assert!(
@@ -173,14 +179,7 @@ fn a_rollback_starts_a_service_that_fails_with_an_edited_writable_file() {
         .unwrap();
     database::import(&cluster).unwrap();
     let (host, original) = (&cluster.hosts[1], cluster.dir().join("project/conf/app"));
-    let write = || {
-        host.docker(&[
-            "exec",
-            &containers(host, "shop_app")[0],
-            "touch",
-            "/conf/app",
-        ])
-    };
+    let write = || in_app(host, "chmod 644 /conf/app");
     for update in [
         "order: stop-first",
         "order: start-first",
@@ -200,6 +199,39 @@ fn a_rollback_starts_a_service_that_fails_with_an_edited_writable_file() {
         write().refused();
         assert_eq!(fs::read_to_string(&original).unwrap(), "invalid");
     }
+}
+
+#[test]
+fn a_rollback_tells_configuration_from_data_across_restarts_of_the_daemon() {
+    let mut cluster = Cluster::standard()
+        .start(env!("CARGO_BIN_EXE_skep"))
+        .unwrap();
+    database::import(&cluster).unwrap();
+    let project = cluster.dir().join("project");
+    fs::create_dir_all(&project).unwrap();
+    fs::write(project.join("rows"), "1").unwrap();
+    let mounts = "./conf/app:/conf/app', './rows:/rows";
+    deploy_with_conf(&cluster, mounts, ON_HOST2, "good").ok();
+    let restart = |cluster: &mut Cluster| {
+        cluster.hosts[1].kill();
+        cluster.hosts[1].start().unwrap();
+        // The node has taken over its tasks when it starts another.
+        let job = format!(
+            "service create -q --mode replicated-job --constraint node.hostname==host2 {IMAGE} true"
+        );
+        skep(&cluster.hosts[0], &job);
+    };
+    restart(&mut cluster);
+    in_app(&cluster.hosts[1], "printf 2 >>/rows").ok();
+    // As git does, the edit replaces the file.
+    fs::remove_file(project.join("conf/app")).unwrap();
+    deploy_with_conf(&cluster, mounts, ON_HOST2, "invalid").refused();
+    skep(&cluster.hosts[0], "stack rollback shop");
+    let script = "printf 3 >>/rows && cat /conf/app /rows";
+    assert_eq!(in_app(&cluster.hosts[1], script).stdout, "good123");
+    restart(&mut cluster);
+    skep(&cluster.hosts[0], "service update -q --force shop_app");
+    assert_eq!(in_app(&cluster.hosts[1], script).stdout, "good1233");
 }
 
 #[test]

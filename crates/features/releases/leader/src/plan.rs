@@ -32,7 +32,7 @@ pub fn steps(view: &View, all: &Specs, services: Vec<(String, Stage)>) -> Result
             precedes_hooks: false,
             tasks_up: 0,
             spec_version: 0,
-            rollback: None,
+            is_rollback: false,
         }
     });
     let mut steps = Vec::from_iter(steps);

@@ -61,15 +61,7 @@ pub struct Step {
     /// The version that its spec got.
     pub spec_version: u64,
     #[serde(default)]
-    pub rollback: Option<Attempt>,
-}
-
-/// Which version of a writable project file the tasks of a rollback get, if their node has another one.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Attempt {
-    NodeFiles,
-    ReleaseFiles,
+    pub is_rollback: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -1,7 +1,7 @@
 //! Marks the project files that a rollback restores, and finds those that a node has not restored.
 
 use skep_manager::support::is_live;
-use skep_objects::project_files::{FALLBACK, NOT_COPIED, RESTORED, WRITABLE, flags, set_flags};
+use skep_objects::project_files::{NOT_COPIED, RESTORED, flags, set_flags};
 use skep_objects::swarmkit::{SecretReference, Service, ServiceSpec};
 use skep_store::View;
 
@@ -9,33 +9,20 @@ fn references(spec: &ServiceSpec) -> impl Iterator<Item = &SecretReference> {
     spec.container_spec().into_iter().flat_map(|it| &it.secrets)
 }
 
-fn references_mut(spec: &mut ServiceSpec) -> impl Iterator<Item = &mut SecretReference> {
-    let container = spec.task.as_mut().and_then(|it| it.container_spec_mut());
-    container.into_iter().flat_map(|it| &mut it.secrets)
-}
-
 pub fn unmarked(reference: &SecretReference) -> SecretReference {
     let mut plain = reference.clone();
-    set_flags(&mut plain, flags(reference) & !(RESTORED | FALLBACK));
+    set_flags(&mut plain, flags(reference) & !RESTORED);
     plain
 }
 
 /// The mark replaces every task: even one that a failed update has not reached may have mounted the edited project.
 pub fn mark(spec: &mut ServiceSpec, current: &ServiceSpec) {
-    for reference in references_mut(spec) {
-        let plain = unmarked(reference);
-        let same = references(current).find(|it| unmarked(it) == plain);
-        set_flags(reference, same.map_or(flags(&plain) | RESTORED, flags));
+    let container = spec.task.as_mut().and_then(|it| it.container_spec_mut());
+    for reference in container.into_iter().flat_map(|it| &mut it.secrets) {
+        if !references(current).any(|it| it == reference) {
+            set_flags(reference, flags(reference) | RESTORED);
+        }
     }
-}
-
-/// The spec for the second attempt of a rollback. `None` if it would be the same.
-pub fn with_fallback(spec: &ServiceSpec) -> Option<ServiceSpec> {
-    let mut changed = spec.clone();
-    for reference in references_mut(&mut changed).filter(|it| flags(it) & WRITABLE != 0) {
-        set_flags(reference, flags(reference) | FALLBACK);
-    }
-    (changed != *spec).then_some(changed)
 }
 
 /// The warning of a task that runs with other files than the restored ones.

@@ -13,7 +13,7 @@ use skep_store::{Tx, View};
 
 use crate::apply::{Applier, is_paused, is_rolled_back};
 use crate::health::{self, Health, created_at, millis};
-use crate::records::{Attempt, Progress, Result, Specs, Stage, Step};
+use crate::records::{Progress, Result, Specs, Stage, Step};
 use crate::{history, restored_files, specs};
 
 /// Keeps a transaction small.
@@ -60,7 +60,6 @@ impl Rollout<'_> {
         let (now, before) = (millis(tx.now()), self.progress.steps.clone());
         let mut steps = before.clone();
         for step in &mut steps {
-            self.retry_with_release_files(tx, step)?;
             if let Some(end) = self.observe(tx, step, now)? {
                 return Ok(end);
             }
@@ -95,46 +94,8 @@ impl Rollout<'_> {
         Ok(self.judge(now, self.progress.steps != before))
     }
 
-    /// A writable project file may be data, so a rollback gives it up only if the service fails with it.
-    fn retry_with_release_files(&mut self, tx: &mut Tx, step: &mut Step) -> Result<()> {
-        if step.rollback != Some(Attempt::NodeFiles) || step.stage != Stage::Applied {
-            return Ok(());
-        }
-        let (name, spec) = (&step.service, self.specs.of(&step.service)?);
-        let Some((fallback, service)) =
-            restored_files::with_fallback(spec).zip(tx.service_by_name(name))
-        else {
-            return Ok(());
-        };
-        let has_failed = if service.spec_version.unwrap_or_default().index == step.spec_version {
-            let health = Health::of(tx, service);
-            is_paused(service) || health.up < health.wanted && !health.failed.is_empty()
-        } else {
-            is_rolled_back(service)
-        };
-        if has_failed {
-            self.progress.log(format!(
-                "Service {name} fails: retrying with the release's project files"
-            ));
-            let mut applier = Applier {
-                tx,
-                features: self.features,
-                progress: &mut self.progress,
-            };
-            applier.apply(&fallback)?;
-            let version = tx.service_by_name(name).and_then(|it| it.spec_version);
-            step.spec_version = version.unwrap_or_default().index;
-            step.rollback = Some(Attempt::ReleaseFiles);
-        }
-        Ok(())
-    }
-
     fn incomplete_rollback(&self, view: &View) -> Option<Failure> {
-        let mut steps = self
-            .progress
-            .steps
-            .iter()
-            .filter(|it| it.rollback.is_some());
+        let mut steps = self.progress.steps.iter().filter(|it| it.is_rollback);
         let warning = steps.find_map(|it| {
             restored_files::not_restored(view, view.service_by_name(&it.service)?)
         })?;

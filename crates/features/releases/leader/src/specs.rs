@@ -78,7 +78,7 @@ pub fn runs(service: &Service, spec: &ServiceSpec) -> bool {
                 &it.command,
                 &it.args,
                 &it.env,
-                Vec::from_iter(it.secrets.iter().map(unmarked)),
+                &it.secrets,
                 &it.configs,
             )
         });

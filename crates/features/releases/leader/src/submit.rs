@@ -11,7 +11,7 @@ use skep_store::{StoreObject as _, Tx};
 use crate::apply::{is_rolled_back, prepare_rollback};
 use crate::health::millis;
 use crate::messages::{Action, Deployment, Submission};
-use crate::records::{Attempt, Entry, Progress, Result, Specs, Stage, Step};
+use crate::records::{Entry, Progress, Result, Specs, Stage, Step};
 use crate::specs::{self, services_of};
 use crate::{check, history, plan};
 
@@ -153,7 +153,7 @@ fn roll_back(
     }
     let mut steps = plan::steps(tx, &all, listed)?;
     for step in &mut steps {
-        step.rollback = Some(Attempt::NodeFiles);
+        step.is_rollback = true;
     }
     let options = Options {
         request_id: request.request_id.clone(),

@@ -70,7 +70,7 @@ impl EngineController {
         let container = host.engine.watch_container(&name);
         let is_created = container.is_ok();
         if container.is_ok_and(|it| it.borrow().pid != 0) {
-            host.file_users.note(task);
+            project_files::inherit(&host, task);
         }
         host.volume_tasks.note(task, &name);
         if task.wanted_state() == TaskState::Remove {

@@ -29,16 +29,6 @@ pub(super) struct Copier<'a> {
 }
 
 impl<'a> Copier<'a> {
-    fn new(markers: &'a Path, wanted: &Entry, is_writable: bool) -> Self {
-        Self {
-            markers,
-            is_writable_file: is_writable && !wanted.is_dir(),
-            is_writable,
-            is_new: false,
-            kept: Vec::new(),
-        }
-    }
-
     /// Returns the paths that did not get the project's version.
     pub(super) fn run(
         markers: &'a Path,
@@ -47,7 +37,13 @@ impl<'a> Copier<'a> {
         is_writable: bool,
     ) -> io::Result<Vec<PathBuf>> {
         fs::create_dir_all(markers)?;
-        let mut copier = Self::new(markers, wanted, is_writable);
+        let mut copier = Self {
+            markers,
+            is_writable_file: is_writable && !wanted.is_dir(),
+            is_writable,
+            is_new: false,
+            kept: Vec::new(),
+        };
         let (parent, name) = path
             .parent()
             .zip(path.file_name())
@@ -69,24 +65,8 @@ impl<'a> Copier<'a> {
         Ok(copier.kept)
     }
 
-    /// Whether `path` is a text file with another deployment's version, which nothing has changed since.
-    pub(super) fn has_other_version(
-        markers: &'a Path,
-        path: &Path,
-        wanted: &Entry,
-    ) -> io::Result<bool> {
-        let copier = Self::new(markers, wanted, true);
-        let is_text =
-            |it: &Entry| !it.is_symlink() && content(it).is_some_and(|it| !it.contains(&0));
-        // An empty file is a placeholder for data.
-        Ok(is_text(wanted)
-            && !wanted.data.is_empty()
-            && read(path)?.is_some_and(|it| {
-                is_text(&it)
-                    && it.data != wanted.data
-                    && !copier.is_own(path, &it)
-                    && copier.had_version(path, &it)
-            }))
+    pub(super) fn has_written(markers: &Path, path: &Path, content: &[u8]) -> bool {
+        marker(markers, path, Some(content)).exists()
     }
 
     /// `at` reaches `path` through its open parent. Beside the node's own data, only text is updated: a file of a database
@@ -222,17 +202,21 @@ impl<'a> Copier<'a> {
     }
 
     fn marker(&self, path: &Path, content: Option<&[u8]>) -> PathBuf {
-        let mut hash = Sha256::new();
-        hash.update(path.as_os_str().as_bytes());
-        hash.update([0, u8::from(content.is_some())]);
-        hash.update(content.unwrap_or_default());
-        let digest = hash.finalize();
-        let number = digest
-            .iter()
-            .take(16)
-            .fold(0, |all: u128, it| (all << 8) | u128::from(*it));
-        self.markers.join(format!("{number:032x}"))
+        marker(self.markers, path, content)
     }
+}
+
+fn marker(markers: &Path, path: &Path, content: Option<&[u8]>) -> PathBuf {
+    let mut hash = Sha256::new();
+    hash.update(path.as_os_str().as_bytes());
+    hash.update([0, u8::from(content.is_some())]);
+    hash.update(content.unwrap_or_default());
+    let digest = hash.finalize();
+    let number = digest
+        .iter()
+        .take(16)
+        .fold(0, |all: u128, it| (all << 8) | u128::from(*it));
+    markers.join(format!("{number:032x}"))
 }
 
 /// A directory has no content.
@@ -247,6 +231,12 @@ fn path_of(dir: &File) -> PathBuf {
 fn open(at: &Path, flags: OFlags) -> io::Result<File> {
     let flags = flags | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
     Ok(rustix::fs::open(at, flags, Mode::RUSR | Mode::WUSR)?.into())
+}
+
+/// `None` for anything but a text file, or a link to one.
+pub(super) fn read_text(path: &Path) -> Option<Vec<u8>> {
+    let entry = read(&path.canonicalize().ok()?).ok()??;
+    (entry.mode != 0 && !entry.is_dir() && !entry.data.contains(&0)).then_some(entry.data)
 }
 
 /// Without children. What cannot be from a project, such as a socket, has the mode 0.

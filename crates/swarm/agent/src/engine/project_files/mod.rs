@@ -2,27 +2,24 @@
 //!
 //! What no service writes to, and the node does not have, goes to a directory of the task instead. Then a hook, an update or
 //! another stack cannot change the files of running tasks. After a rollback, it goes there even if the node has the path.
-//! So does a writable text file with which the tasks of a rollback have failed. These copies are always mounted read-only.
+//! So does a writable text file that no container has written to. These copies are always mounted read-only.
 
 mod copier;
+mod project_mount;
 mod users;
 mod versions;
+mod writers;
 
-use std::fs::DirBuilder;
-use std::io::ErrorKind;
-use std::os::unix::fs::DirBuilderExt as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use skep_objects::problems::list;
-use skep_objects::project_files::{
-    Entry, FALLBACK, NOT_COPIED, RESTORED, WRITABLE, flags, mount_target,
-};
-use skep_objects::swarmkit::{ContainerSpec, Task, mount};
+use skep_objects::project_files::{Entry, NOT_COPIED, RESTORED, WRITABLE, flags, mount_target};
+use skep_objects::swarmkit::{ContainerSpec, Mount, SecretReference, Task, mount};
 use tracing::warn;
 
-use self::copier::Copier;
+use self::project_mount::ProjectMount;
 pub(super) use self::users::{Users, restore_after};
 pub(super) use self::versions::Versions;
 use super::Host;
@@ -31,8 +28,6 @@ use super::files::missing;
 use crate::dependencies::Dependencies;
 use crate::executor::TaskError;
 
-/// The mounts of different tasks may overlap.
-static COPYING: Mutex<()> = Mutex::new(());
 /// A path may be on a network file system that hangs.
 const COPY_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -50,16 +45,8 @@ pub(super) async fn copy(
     dependencies: &Dependencies,
     scope: Scope,
 ) -> Result<Option<String>, TaskError> {
-    let Some(spec) = container_spec(task) else {
-        return Ok(None);
-    };
     let (mut missed, mut read_only) = (Vec::new(), Vec::new());
-    for mount in &spec.mounts {
-        let target = Some(mount.target.as_str());
-        let reference = spec.secrets.iter().find(|it| mount_target(it) == target);
-        let Some(reference) = reference.filter(|_| mount.r#type() == mount::Type::Bind) else {
-            continue;
-        };
+    for (mount, reference) in mounts(task) {
         let secret = dependencies.secret(&task.id, &reference.secret_id);
         let is_rollback = secret
             .as_ref()
@@ -68,35 +55,20 @@ pub(super) async fn copy(
         let secret = secret
             .and_then(|it| it.spec.clone())
             .ok_or_else(|| missing("secret", &reference.secret_name))?;
-        let markers = host.engine.config().data_root.join("project-files");
-        let (source, is_writable) = (mount.source.clone(), !mount.readonly);
-        let is_shared = is_writable || flags(reference) & WRITABLE != 0;
-        let is_fallback = flags(reference) & FALLBACK != 0;
-        let private = private_path(host, &task.id, &mount.target);
-        if is_shared && private.exists() {
+        let files = ProjectMount {
+            source: mount.source.clone().into(),
+            target: mount.target.clone().into(),
+            private: private_path(host, &task.id, &mount.target),
+            markers: host.engine.config().data_root.join("project-files"),
+            is_writable: !mount.readonly,
+            is_shared: !mount.readonly || flags(reference) & WRITABLE != 0,
+            is_rollback,
+        };
+        if files.is_writable && files.private.exists() {
             read_only.push(mount.source.as_str());
         }
-        let copying = tokio::task::spawn_blocking(move || {
-            let (path, entry) = (Path::new(&source), Entry::unpack(&secret.data)?);
-            let is_private = scope == Scope::Missing
-                && match is_shared {
-                    true => is_fallback && Copier::has_other_version(&markers, path, &entry)?,
-                    false => is_rollback || !path.exists(),
-                };
-            if is_private {
-                return copy_privately(&private, &entry);
-            }
-            if private.exists() {
-                return Ok(Vec::new());
-            }
-            let _turn = COPYING
-                .try_lock_for(COPY_TIMEOUT)
-                .ok_or(ErrorKind::TimedOut)?;
-            if scope == Scope::Missing && path.exists() {
-                return Ok(Vec::new());
-            }
-            Copier::run(&markers, path, &entry, is_writable)
-        });
+        let copying =
+            tokio::task::spawn_blocking(move || files.copy(&Entry::unpack(&secret.data)?, scope));
         let kept = match tokio::time::timeout(COPY_TIMEOUT, copying).await {
             Ok(joined) => joined.map_err(std::io::Error::other).and_then(|it| it),
             Err(elapsed) => Err(elapsed.into()),
@@ -112,6 +84,32 @@ pub(super) async fn copy(
     Ok(warning(host, &missed, &read_only))
 }
 
+/// The bind mounts that have project files.
+fn mounts(task: &Task) -> impl Iterator<Item = (&Mount, &SecretReference)> {
+    container_spec(task).into_iter().flat_map(|spec| {
+        let binds = spec
+            .mounts
+            .iter()
+            .filter(|it| it.r#type() == mount::Type::Bind);
+        binds.filter_map(|mount| {
+            let target = Some(mount.target.as_str());
+            Some((
+                mount,
+                spec.secrets.iter().find(|it| mount_target(it) == target)?,
+            ))
+        })
+    })
+}
+
+/// Takes over a task that has run since before this daemon started.
+pub(super) fn inherit(host: &Host, task: &Arc<Task>) {
+    host.file_users.note(task);
+    for (mount, _) in mounts(task).filter(|it| !it.0.readonly) {
+        let Mount { source, target, .. } = mount.clone();
+        tokio::task::spawn_blocking(move || writers::watch(source.as_ref(), target.as_ref(), &[]));
+    }
+}
+
 fn warning(host: &Host, missed: &[String], read_only: &[&str]) -> Option<String> {
     let node = || host.engine.describe_host().hostname;
     if !missed.is_empty() {
@@ -122,7 +120,7 @@ fn warning(host: &Host, missed: &[String], read_only: &[&str]) -> Option<String>
         ));
     }
     (!read_only.is_empty()).then(|| format!(
-        "until the next deployment, the task has the old version of {}, read-only, because it failed with the one on {}",
+        "until the next deployment, the task has the old version of {}, read-only, instead of the edited one on {}",
         list(read_only.iter().copied()), node()
     ))
 }
@@ -165,18 +163,6 @@ fn task_dir(host: &Host, task: &str) -> PathBuf {
 
 fn private_path(host: &Host, task: &str, target: &str) -> PathBuf {
     task_dir(host, task).join(file_name(target)).join("copy")
-}
-
-/// The copy's parent holds nothing else, and only root may enter it.
-fn copy_privately(path: &Path, entry: &Entry) -> std::io::Result<Vec<PathBuf>> {
-    let parent = path.parent().ok_or(ErrorKind::InvalidInput)?;
-    // An earlier attempt may have left a part.
-    let _ = std::fs::remove_dir_all(parent);
-    DirBuilder::new()
-        .recursive(true)
-        .mode(0o700)
-        .create(parent)?;
-    Copier::run(&parent.join("markers"), path, entry, false)
 }
 
 #[cfg(test)]

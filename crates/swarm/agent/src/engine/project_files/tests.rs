@@ -2,7 +2,8 @@ use std::fs;
 use std::os::unix::fs::{MetadataExt as _, symlink};
 use std::path::Path;
 
-use super::{Copier, Entry};
+use super::Entry;
+use super::copier::Copier;
 
 /// Copies a directory with these files to `project/conf`, and returns how many were left out.
 fn copy(root: &Path, files: &[(&str, &str)]) -> usize {
@@ -94,29 +95,4 @@ fn a_deleted_file_stays_deleted_and_a_binary_one_stays() {
     fs::remove_dir_all(root.join("project")).unwrap();
     copy(root, &[("install", "1")]);
     assert_eq!(listing(root), "install=1");
-}
-
-#[test]
-fn a_fallback_hides_only_text_that_is_as_it_was_deployed() {
-    for (old, deployed, now, is_hidden) in [
-        ("good", "bad", "bad", true),
-        ("good", "", "", true),
-        ("good", "good", "good", false),
-        ("1 row", "2 rows", "3 rows", false),
-        ("", "1 row", "1 row", false),
-        ("\0a", "\0b", "\0b", false),
-    ] {
-        let dir = tempfile::tempdir().unwrap();
-        let (markers, path) = (dir.path().join("markers"), dir.path().join("file"));
-        let entry = |data: &str| Entry {
-            mode: 0o100_644,
-            data: data.into(),
-            ..Entry::default()
-        };
-        fs::write(&path, deployed).unwrap();
-        Copier::run(&markers, &path, &entry(deployed), true).unwrap();
-        fs::write(&path, now).unwrap();
-        let found = Copier::has_other_version(&markers, &path, &entry(old));
-        assert_eq!(found.unwrap(), is_hidden, "{now:?}");
-    }
 }

@@ -4,12 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use skep_objects::project_files::mount_target;
 use skep_objects::swarmkit::Task;
 use skep_supervisor::Degradation;
 use tracing::warn;
 
-use super::{Host, Scope, container_spec, copy};
+use super::{Host, Scope, copy, mounts};
 use crate::dependencies::Dependencies;
 
 /// By source, the running tasks that mount it and are not a job's. The last has started last.
@@ -77,15 +76,5 @@ pub(in crate::engine) async fn restore_after(host: &Host, job: &Task, dependenci
 }
 
 fn sources(task: &Task) -> impl Iterator<Item = &String> {
-    container_spec(task).into_iter().flat_map(|spec| {
-        let is_copied = |target: &str| {
-            spec.secrets
-                .iter()
-                .any(|it| mount_target(it) == Some(target))
-        };
-        spec.mounts
-            .iter()
-            .filter(move |it| is_copied(&it.target))
-            .map(|it| &it.source)
-    })
+    mounts(task).map(|it| &it.0.source)
 }

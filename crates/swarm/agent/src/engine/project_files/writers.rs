@@ -1,0 +1,169 @@
+//! Tells configuration from data: who has written to a project file that is mounted writable.
+//!
+//! A fanotify event has the file as its writer has opened it. A container has opened it at the target of its mount, and
+//! an editor on the node at its source. Without fanotify, and for the time before the daemon started, the writer is unknown.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::os::fd::{AsFd as _, AsRawFd as _};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use nix::errno::Errno;
+use nix::fcntl::AT_FDCWD;
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use nix::sys::fanotify::{EventFFlags, Fanotify, FanotifyEvent, InitFlags, MarkFlags, MaskFlags};
+use parking_lot::Mutex;
+use skep_image::digest_of;
+use tracing::warn;
+
+use super::copier::read_text;
+
+/// Twice the releases that a stack keeps.
+const MAX_VERSIONS: usize = 20;
+/// The kernel merges the events of a busy file meanwhile.
+const READ_INTERVAL: Duration = Duration::from_secs(1);
+
+static EVENTS: LazyLock<Option<Fanotify>> = LazyLock::new(|| {
+    open().inspect_err(|error| warn!(%error, "watching project files failed, so writable ones are not rolled back")).ok()
+});
+static FILES: Mutex<Files> = Mutex::new(Files {
+    by_path: BTreeMap::new(),
+    by_inode: BTreeMap::new(),
+});
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Writer {
+    #[default]
+    Nobody,
+    Container,
+    Host,
+    /// Or both.
+    Unknown,
+}
+
+struct Files {
+    by_path: BTreeMap<PathBuf, History>,
+    /// Also has replaced files, which old tasks may still write to.
+    by_inode: BTreeMap<(u64, u64), PathBuf>,
+}
+
+#[derive(Default)]
+struct History {
+    inode: (u64, u64),
+    /// A container has the file at the same path as the node.
+    is_ambiguous: bool,
+    since_start: Writer,
+    /// The digests that it had, the oldest first, and who has written since.
+    versions: Vec<(String, Writer)>,
+}
+
+impl History {
+    fn add(&mut self, writer: Writer) {
+        for known in self
+            .versions
+            .iter_mut()
+            .map(|it| &mut it.1)
+            .chain([&mut self.since_start])
+        {
+            let is_only_one = *known == Writer::Nobody || *known == writer;
+            *known = if is_only_one { writer } else { Writer::Unknown };
+        }
+    }
+}
+
+impl Files {
+    fn read_events(&mut self, events: &Fanotify) {
+        // A busy writer refills the queue. This many reads empty one that was full.
+        for _ in 0..100 {
+            match events.read_events() {
+                Err(Errno::EAGAIN) => return,
+                Ok(all) if all.iter().all(|it| self.add(it).is_some()) => {}
+                // Events were lost.
+                _ => {
+                    return self
+                        .by_path
+                        .values_mut()
+                        .for_each(|it| it.add(Writer::Unknown));
+                }
+            }
+        }
+    }
+
+    fn add(&mut self, event: &FanotifyEvent) -> Option<()> {
+        let link = format!("/proc/self/fd/{}", event.fd()?.as_raw_fd());
+        let (opened, meta) = (fs::read_link(&link).ok()?, fs::metadata(&link).ok()?);
+        let path = self.by_inode.get(&(meta.dev(), meta.ino()))?;
+        let history = self.by_path.get_mut(path)?;
+        let is_source = Path::new(opened.to_string_lossy().trim_end_matches(" (deleted)")) == path;
+        history.add(match (is_source, history.is_ambiguous) {
+            (false, _) => Writer::Container,
+            (true, false) => Writer::Host,
+            (true, true) => Writer::Unknown,
+        });
+        Some(())
+    }
+}
+
+fn open() -> std::io::Result<Fanotify> {
+    let events = Fanotify::init(
+        InitFlags::FAN_CLOEXEC | InitFlags::FAN_NONBLOCK,
+        EventFFlags::O_CLOEXEC | EventFFlags::O_NONBLOCK,
+    )?;
+    std::thread::Builder::new()
+        .name("project-files".to_owned())
+        .spawn(|| {
+            while let Some(events) = &*EVENTS {
+                // An interrupted wait only reads early.
+                let _ = poll(
+                    &mut [PollFd::new(events.as_fd(), PollFlags::POLLIN)],
+                    PollTimeout::NONE,
+                );
+                FILES.lock().read_events(events);
+                std::thread::sleep(READ_INTERVAL);
+            }
+        })?;
+    Ok(events)
+}
+
+/// Watches the source of a mount if it is a text file, and returns who has written to it since it had the content `old`.
+pub(super) fn watch(source: &Path, target: &Path, old: &[u8]) -> Option<Writer> {
+    let path = source.canonicalize().ok()?;
+    read_text(&path)?;
+    let (events, meta) = (EVENTS.as_ref()?, path.metadata().ok()?);
+    let inode = (meta.dev(), meta.ino());
+    let mut files = FILES.try_lock_for(super::COPY_TIMEOUT)?;
+    let mask = MaskFlags::FAN_MODIFY | MaskFlags::FAN_CLOSE_WRITE;
+    events
+        .mark(MarkFlags::FAN_MARK_ADD, mask, AT_FDCWD, Some(&path))
+        .ok()?;
+    files.by_inode.insert(inode, path.clone());
+    let history = files.by_path.entry(path.clone()).or_insert(History {
+        inode,
+        ..History::default()
+    });
+    history.is_ambiguous |= path == target;
+    // A container cannot replace a mount point.
+    if std::mem::replace(&mut history.inode, inode) != inode {
+        history.add(Writer::Host);
+    }
+    files.read_events(events);
+    let (now, old) = (digest_of(&read_text(&path)?), digest_of(old));
+    let History {
+        versions,
+        since_start,
+        ..
+    } = files.by_path.get_mut(&path)?;
+    versions.retain(|it| it.0 != now);
+    versions.push((now, Writer::Nobody));
+    versions.drain(..versions.len().saturating_sub(MAX_VERSIONS));
+    // Data may have changed again between a deployment and the start of its task.
+    let otherwise = Some(*since_start).filter(|it| *it == Writer::Container);
+    versions
+        .iter()
+        .find(|it| it.0 == old)
+        .map(|it| it.1)
+        .or(otherwise)
+}
