@@ -72,7 +72,7 @@ function releaseCard(stack, release, newest) {
     `Release ${release.Number}: ${release.State}`,
     cause && h("p", { class: "error" }, cause),
     lastLines.length > 0 && output(lastLines),
-    release.RolledBackBy && h("p", null, `Rolled back by release ${release.RolledBackBy}.`),
+    release.RolledBackBy && h("p", null, `Its rollback is release ${release.RolledBackBy}.`),
     release.Log.length > 0 && [h("h3", null, "Log"), output(release.Log)],
     release !== newest && operatorButton("Roll back to this release", () => rollBack(stack, release, newest)),
   );

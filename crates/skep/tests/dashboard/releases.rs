@@ -61,7 +61,7 @@ pub fn history_and_rollback(browser: &Browser, site: &Site) {
     browser.click("Release 4");
     browser.see("Release 4: failed");
     browser.see("says-broken");
-    browser.see("Rolled back by release 5.");
+    browser.see("Its rollback is release 5.");
 
     // A failed hook is the editor's result, also if it does not wait for tasks.
     let mut file = stack_file(&site.image, "three");

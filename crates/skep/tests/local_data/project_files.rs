@@ -170,6 +170,7 @@ fn a_rollback_on_the_node_that_has_the_project_restores_its_files_or_fails() {
     let history = skep(manager, "stack history shop");
     let newest = history.lines().find(|it| it.contains("rollback to"));
     assert!(newest.unwrap().contains("failed"), "{history}");
+    assert!(history.contains("succeeded, rollback failed"), "{history}");
 }
 
 #[test]

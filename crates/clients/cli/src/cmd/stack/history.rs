@@ -3,7 +3,7 @@
 use serde_json::json;
 use skep_client::escape;
 use skep_objects::ids::new_id;
-use skep_release::{Release, RollbackRequest};
+use skep_release::{Release, RollbackRequest, State};
 
 use super::deploy::manager_only;
 use super::{checked_name, release};
@@ -18,6 +18,8 @@ pub(super) async fn history(context: &Context, matches: &Matches) -> Result<(), 
     let (stack, number) = (checked_name(matches.arg(0))?, release_number(matches)?);
     let path = format!("/stacks/{}/releases", escape(stack));
     let mut releases: Vec<Release> = get(&context.client, &path).await.map_err(explain)?;
+    let failed = releases.iter().filter(|it| it.state == State::Failed);
+    let failed = Vec::from_iter(failed.map(|it| it.number));
     releases.retain(|it| number.is_none_or(|number| it.number == number));
     let Some(newest) = releases.first() else {
         let which = number.map_or("releases".to_owned(), |it| format!("release {it}"));
@@ -31,7 +33,9 @@ pub(super) async fn history(context: &Context, matches: &Matches) -> Result<(), 
             print!(
                 "{}",
                 table(&Vec::from_iter(
-                    [header].into_iter().chain(releases.iter().map(row))
+                    [header]
+                        .into_iter()
+                        .chain(releases.iter().map(|it| row(it, &failed)))
                 ))
             );
             if number.is_some() {
@@ -53,11 +57,11 @@ pub(super) async fn history(context: &Context, matches: &Matches) -> Result<(), 
     Ok(())
 }
 
-fn row(release: &Release) -> Vec<String> {
-    let undone = if release.rolled_back_by.is_some() {
-        ", rolled back"
-    } else {
-        ""
+fn row(release: &Release, failed: &[u64]) -> Vec<String> {
+    let undone = match release.rolled_back_by {
+        Some(number) if failed.contains(&number) => ", rollback failed",
+        Some(_) => ", rolled back",
+        None => "",
     };
     vec![
         release.number.to_string(),
