@@ -5,12 +5,14 @@ use skep_objects::platform::Platform;
 /// The platform of this host, with the level of its processor. Some images contain programs for newer
 /// processors.
 pub fn host_platform() -> Platform {
-    let mut host = Platform::host();
     #[cfg(target_arch = "x86_64")]
     if let Some(level) = x86_64_level() {
-        host.variant = format!("v{level}");
+        return Platform {
+            variant: format!("v{level}"),
+            ..Platform::host()
+        };
     }
-    host
+    Platform::host()
 }
 
 /// The level of the x86-64 psABI that the processor reaches; nothing for the first.
