@@ -77,6 +77,28 @@ fn an_upgrade_to_a_program_that_exits_restarts_no_task() {
 }
 
 #[test]
+fn a_transfer_that_ends_with_the_session_of_its_node_is_repeated() {
+    let mut cluster = Cluster::standard()
+        .started_by(start)
+        .start(PROGRAM)
+        .unwrap();
+    cluster.limit_links("10mbit").unwrap();
+    let script = format!(
+        r#"printf '#!/bin/sh\nexec {PROGRAM} "$@"\n' >next; seq 1000000 >>next
+        (skep swarm upgrade --dry-run next || echo ended) >upgrade.log 2>&1 &"#
+    );
+    sh(&cluster.hosts[0], &script).ok();
+    await_text(&cluster.hosts[0], "cat upgrade.log", "host3: ready");
+    await_text(&cluster.hosts[0], "ls ../host4/data/upgrade", "file-");
+    cluster.hosts[3].kill();
+    cluster.hosts[3].start().unwrap();
+    await_text(&cluster.hosts[0], "cat upgrade.log", "ended");
+    let log = sh(&cluster.hosts[0], "cat upgrade.log").ok();
+    assert_has(&log, "host4: sending the file again");
+    assert_has(&log, "would be upgraded: 4");
+}
+
+#[test]
 fn nodes_are_upgraded_in_order_and_a_broken_program_is_rolled_back() {
     let (mut cluster, before) = cluster_with_tasks();
     let host = &cluster.hosts[0];

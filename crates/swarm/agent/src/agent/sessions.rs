@@ -59,6 +59,9 @@ impl Sessions {
             };
             let is_silent = matches!(error, SessionError::DescriptionChanged);
             let is_certificate = matches!(&error, SessionError::Connect(e) if e.is_certificate());
+            if self.state.borrow().is_ready {
+                info!(reason = %error, "session with the manager ended");
+            }
             self.state.send_modify(|s| {
                 s.is_ready = false;
                 if !is_silent {
@@ -73,7 +76,7 @@ impl Sessions {
             if *self.worker.shared().sources.subscribe().borrow() == TableSource::Gossip {
                 delay /= HASTE_IN_GOSSIP;
             }
-            debug!(%error, ?delay, "session with the manager ended");
+            debug!(%error, ?delay, "waiting to open the next session");
             tokio::select! {
                 () = tokio::time::sleep(delay) => {}
                 () = self.local_changed() => {}

@@ -12,7 +12,7 @@ use tokio::sync::OnceCell;
 use tokio_util::io::ReaderStream;
 
 use super::autolock::Unlocker;
-use super::requests::{eventually, timed, within};
+use super::requests::{eventually, is_transient, timed, within};
 use crate::cmd::servers::Server;
 use crate::cmd::typed::{decode, get};
 use crate::cmd::versioned::Update;
@@ -22,6 +22,7 @@ use crate::output::bytes_decimal;
 
 /// Longer than the daemon's limits for receiving and checking a file.
 const STAGE_TIMEOUT: Duration = Duration::from_secs(40 * 60);
+const STAGE_ATTEMPTS: usize = 4;
 const CHUNK_BYTES: usize = 256 << 10;
 
 /// A program or package on this machine.
@@ -193,8 +194,20 @@ impl Node {
         Ok((file, digest.clone()))
     }
 
+    /// A transfer ends with the node's session, for example in an election.
     async fn stage(&self, manager: &Client, file: &File) -> Result<String, CliError> {
-        within(STAGE_TIMEOUT, self.send_and_check(manager, file)).await
+        let attempt = || within(STAGE_TIMEOUT, self.send_and_check(manager, file));
+        for _ in 1..STAGE_ATTEMPTS {
+            match attempt().await {
+                Err(error) if is_transient(&error) => {
+                    println!("{}: sending the file again: {}", self.name, error.reason());
+                    // The next attempt reports a node that has not returned.
+                    let _ = eventually(|| self.status()).await;
+                }
+                result => return result,
+            }
+        }
+        attempt().await
     }
 
     async fn send_and_check(&self, manager: &Client, file: &File) -> Result<String, CliError> {
@@ -288,7 +301,7 @@ impl Node {
     async fn remove(&self, step: &str, path: &str) -> Result<(), CliError> {
         let removed = match &self.ssh {
             Some(ssh) => ssh.step(step, "").await.map(drop),
-            None => timed(self.engine.delete(path)).await.map(drop),
+            None => eventually(|| self.engine.delete(path)).await.map(drop),
         };
         match removed {
             Err(error) if !error.is_not_found() => Err(self.error(error.reason())),

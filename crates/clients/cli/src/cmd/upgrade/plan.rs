@@ -8,6 +8,7 @@ use skep_upgrade_protocol::{Phase, Status};
 use super::autolock::Unlocker;
 use super::health::leader_of_all_managers;
 use super::node::{File, Node, OverSsh};
+use super::requests::eventually;
 use crate::cmd::servers::Server;
 use crate::cmd::typed::get;
 use crate::context::Context;
@@ -64,7 +65,11 @@ async fn nodes(context: &Context, ssh: &[String]) -> Result<(Vec<Node>, Vec<Node
             ssh: None,
             unlocker: None,
         };
-        match node.status().await {
+        let status = match object.is_down() || object.lacks(Capability::Upgrade) {
+            true => node.status().await,
+            false => eventually(|| node.status()).await,
+        };
+        match status {
             _ if object.is_down() => node.before.refusal = "it is down".to_owned(),
             Ok(status) if status.outcome.phase == Phase::Installing => {
                 return Err(CliError::new(format!(

@@ -2,6 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use skep_client::CliErrorKind;
+
 use crate::error::CliError;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
@@ -22,6 +24,11 @@ pub(super) async fn within<T>(
 ) -> Result<T, CliError> {
     let answer = tokio::time::timeout(timeout, request).await;
     answer.unwrap_or_else(|_| Err(CliError::new("the request timed out")))
+}
+
+/// Whether a connection or a daemon has failed, so that the same request may succeed.
+pub(super) fn is_transient(error: &CliError) -> bool {
+    error.kind == CliErrorKind::ConnectionLost || error.status >= Some(500)
 }
 
 /// Repeats a request that fails for another reason than a missing object.
