@@ -159,14 +159,14 @@ fn a_rollback_on_the_node_that_has_the_project_restores_its_files_or_fails() {
     for content in ["old", "new"] {
         deploy_with_conf(&cluster, "./conf/app:/conf/app", ON_HOST2, content).ok();
         // With the edit, the file may be configuration or data.
-        in_app(&cluster.hosts[1], ": >>/conf/app").ok();
+        in_app(&cluster.hosts[1], "printf + >>/conf/app").ok();
     }
     let error = manager.skep(&["stack", "rollback", "shop"]).refused();
     assert!(
         error.contains("conf/app") && error.contains("incomplete"),
         "{error}"
     );
-    assert_eq!(fs::read_to_string(&original).unwrap(), "new");
+    assert_eq!(fs::read_to_string(&original).unwrap(), "new+");
     let history = skep(manager, "stack history shop");
     let newest = history.lines().find(|it| it.contains("rollback to"));
     assert!(newest.unwrap().contains("failed"), "{history}");
@@ -180,7 +180,7 @@ fn a_rollback_starts_a_service_that_fails_with_an_edited_writable_file() {
         .unwrap();
     database::import(&cluster).unwrap();
     let (host, original) = (&cluster.hosts[1], cluster.dir().join("project/conf/app"));
-    let write = || in_app(host, "chmod 644 /conf/app");
+    let open_for_writing = || in_app(host, "exec 4<>/conf/app");
     for update in [
         "order: stop-first",
         "order: start-first",
@@ -188,18 +188,47 @@ fn a_rollback_starts_a_service_that_fails_with_an_edited_writable_file() {
     ] {
         let keys = format!("{ON_HOST2}, update_config: {{{update}}}");
         deploy_with_conf(&cluster, "./conf/app:/conf/app", &keys, "good").ok();
-        write().ok();
+        open_for_writing().ok();
         deploy_with_conf(&cluster, "./conf/app:/conf/app", &keys, "invalid").refused();
         let output = cluster.hosts[0].skep(&["stack", "rollback", "shop"]);
         assert!(
-            output.stderr.contains("conf/app, read-only"),
+            output.stderr.contains("conf/app instead of"),
             "{update}: {output:?}"
         );
         output.ok();
         assert_eq!(mounted_conf(host), "good", "{update}");
-        write().refused();
+        open_for_writing().ok();
         assert_eq!(fs::read_to_string(&original).unwrap(), "invalid");
     }
+}
+
+#[test]
+fn what_a_container_writes_to_a_restored_file_returns_to_the_project() {
+    let cluster = Cluster::standard()
+        .start(env!("CARGO_BIN_EXE_skep"))
+        .unwrap();
+    database::import(&cluster).unwrap();
+    let (manager, host) = (&cluster.hosts[0], &cluster.hosts[1]);
+    let deploy = |content| deploy_with_conf(&cluster, "./conf/app:/conf/app", ON_HOST2, content);
+    deploy("old").ok();
+    deploy("edited").ok();
+    skep(manager, "stack rollback shop");
+    in_app(host, "printf + >>/conf/app").ok();
+    skep(manager, "service update -q --force shop_app");
+    assert_eq!(mounted_conf(host), "old+");
+
+    let warning = deploy("edited again").stderr;
+    assert_eq!(mounted_conf(host), "old+");
+    let saved = warning
+        .split([' ', ')'])
+        .find(|it| it.contains("app.edited-"));
+    assert_eq!(
+        fs::read_to_string(saved.expect(&warning)).unwrap(),
+        "edited again"
+    );
+    in_app(host, "printf + >>/conf/app").ok();
+    let original = cluster.dir().join("project/conf/app");
+    assert_eq!(fs::read_to_string(original).unwrap(), "old++");
 }
 
 #[test]

@@ -101,7 +101,7 @@ impl Rollout<'_> {
         })?;
         let text = format!(
             "the services run, but the rollback is incomplete: {warning}. \
-             If that is configuration, undo the edit, mount it with :ro and deploy again"
+             If that is configuration, undo the edit and deploy again"
         );
         Some(Failure::of(text, None))
     }

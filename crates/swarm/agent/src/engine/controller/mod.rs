@@ -290,14 +290,7 @@ impl Controller for EngineController {
             self.host.forget_sockets(&self.task().id);
             self.host.file_users.forget(&self.task());
             if let Err(mut error) = exit(&seen) {
-                // It may have failed because it lacks the project's files.
-                if let TaskError::Exit {
-                    cause: cause @ None,
-                    ..
-                } = &mut error
-                {
-                    cause.clone_from(&self.warning.lock());
-                }
+                project_files::explain_exit(&mut error, self.warning.lock().as_deref());
                 project_files::restore_after(&self.host, &self.task(), &self.dependencies).await;
                 return Err(error);
             }

@@ -240,7 +240,7 @@ pub(super) fn read_text(path: &Path) -> Option<Vec<u8>> {
 }
 
 /// Without children. What cannot be from a project, such as a socket, has the mode 0.
-fn read(at: &Path) -> io::Result<Option<Entry>> {
+pub(super) fn read(at: &Path) -> io::Result<Option<Entry>> {
     let read = || -> io::Result<Entry> {
         let meta = at.symlink_metadata()?;
         let mut entry = Entry {
@@ -267,7 +267,7 @@ fn read(at: &Path) -> io::Result<Option<Entry>> {
 }
 
 /// Creates an empty directory, or replaces a file or link: atomically, unless `in_place`.
-fn write(at: &Path, entry: &Entry, owner: &Entry, in_place: bool) -> io::Result<()> {
+pub(super) fn write(at: &Path, entry: &Entry, owner: &Entry, in_place: bool) -> io::Result<()> {
     let finish = |file: File| {
         match fchown(&file, Some(owner.uid), Some(owner.gid)) {
             // The daemon's user namespace does not have these ids.

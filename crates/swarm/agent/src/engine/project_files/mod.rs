@@ -2,10 +2,11 @@
 //!
 //! What no service writes to, and the node does not have, goes to a directory of the task instead. Then a hook, an update or
 //! another stack cannot change the files of running tasks. After a rollback, it goes there even if the node has the path.
-//! So does a writable text file that no container has written to. These copies are always mounted read-only.
+//! A writable text file that no container has written to is rolled back by `restored_file`.
 
 mod copier;
 mod project_mount;
+mod restored_file;
 mod users;
 mod versions;
 mod writers;
@@ -19,7 +20,7 @@ use skep_objects::project_files::{Entry, NOT_COPIED, RESTORED, WRITABLE, flags, 
 use skep_objects::swarmkit::{ContainerSpec, Mount, SecretReference, Task, mount};
 use tracing::warn;
 
-use self::project_mount::ProjectMount;
+use self::project_mount::{Outcome, ProjectMount};
 pub(super) use self::users::{Users, restore_after};
 pub(super) use self::versions::Versions;
 use super::Host;
@@ -45,7 +46,8 @@ pub(super) async fn copy(
     dependencies: &Dependencies,
     scope: Scope,
 ) -> Result<Option<String>, TaskError> {
-    let (mut missed, mut read_only) = (Vec::new(), Vec::new());
+    let data_root = &host.engine.config().data_root;
+    let (mut missed, mut restored) = (Vec::new(), Vec::new());
     for (mount, reference) in mounts(task) {
         let secret = dependencies.secret(&task.id, &reference.secret_id);
         let is_rollback = secret
@@ -59,29 +61,39 @@ pub(super) async fn copy(
             source: mount.source.clone().into(),
             target: mount.target.clone().into(),
             private: private_path(host, &task.id, &mount.target),
-            markers: host.engine.config().data_root.join("project-files"),
+            record: data_root
+                .join("restored-files")
+                .join(file_name(&mount.source)),
+            markers: data_root.join("project-files"),
             is_writable: !mount.readonly,
             is_shared: !mount.readonly || flags(reference) & WRITABLE != 0,
             is_rollback,
         };
-        if files.is_writable && files.private.exists() {
-            read_only.push(mount.source.as_str());
-        }
         let copying =
             tokio::task::spawn_blocking(move || files.copy(&Entry::unpack(&secret.data)?, scope));
-        let kept = match tokio::time::timeout(COPY_TIMEOUT, copying).await {
+        let outcome = match tokio::time::timeout(COPY_TIMEOUT, copying).await {
             Ok(joined) => joined.map_err(std::io::Error::other).and_then(|it| it),
             Err(elapsed) => Err(elapsed.into()),
         };
         let failed = |error: std::io::Error| {
             TaskError::Fatal(format!("copy project files to {}: {error}", mount.source))
         };
-        for path in kept.map_err(failed)? {
+        let mut kept = Vec::new();
+        match outcome.map_err(failed)? {
+            Outcome::Copied(paths) => kept = paths,
+            Outcome::Restored => restored.push(mount.source.as_str()),
+            Outcome::EditSaved(path) => missed.push(format!(
+                "{} (a container has changed it since the rollback; merge your edit from {})",
+                mount.source,
+                path.display()
+            )),
+        }
+        for path in kept {
             warn!(path = %path.display(), "a project file was not copied, because this node has its own data there");
             missed.push(path.display().to_string());
         }
     }
-    Ok(warning(host, &missed, &read_only))
+    Ok(warning(host, &missed, &restored))
 }
 
 /// The bind mounts that have project files.
@@ -110,7 +122,7 @@ pub(super) fn inherit(host: &Host, task: &Arc<Task>) {
     }
 }
 
-fn warning(host: &Host, missed: &[String], read_only: &[&str]) -> Option<String> {
+fn warning(host: &Host, missed: &[String], restored: &[&str]) -> Option<String> {
     let node = || host.engine.describe_host().hostname;
     if !missed.is_empty() {
         let paths = list(missed.iter().map(String::as_str));
@@ -119,10 +131,23 @@ fn warning(host: &Host, missed: &[String], read_only: &[&str]) -> Option<String>
             node()
         ));
     }
-    (!read_only.is_empty()).then(|| format!(
-        "until the next deployment, the task has the old version of {}, read-only, instead of the edited one on {}",
-        list(read_only.iter().copied()), node()
+    (!restored.is_empty()).then(|| format!(
+        "until the next deployment, the task has the old version of {} instead of the edited one on {}",
+        list(restored.iter().copied()), node()
     ))
+}
+
+/// Adds the task's warning to its exit code, if it may have failed because it lacks the project's files.
+pub(super) fn explain_exit(error: &mut TaskError, warning: Option<&str>) {
+    if let TaskError::Exit {
+        cause: cause @ None,
+        ..
+    } = error
+    {
+        *cause = warning
+            .filter(|it| it.starts_with(NOT_COPIED))
+            .map(|it| format!("{it}. If that is configuration, correct it there and deploy again"));
+    }
 }
 
 /// Gives the mounts for which [`copy`] has made a private copy that source.
@@ -136,8 +161,6 @@ pub(super) fn mount_private_copies(host: &Host, task: &str, spec: &mut Container
         let private = private_path(host, task, &mount.target);
         if private.exists() {
             mount.source = private.display().to_string();
-            // A write would be lost with the task.
-            mount.readonly = true;
             // The engine refuses the default propagation below its data root.
             mount.bind_options = None;
         }
@@ -165,5 +188,7 @@ fn private_path(host: &Host, task: &str, target: &str) -> PathBuf {
     task_dir(host, task).join(file_name(target)).join("copy")
 }
 
+#[cfg(test)]
+mod rollback_tests;
 #[cfg(test)]
 mod tests;

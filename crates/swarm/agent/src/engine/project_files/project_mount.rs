@@ -1,17 +1,17 @@
 //! Decides which version of its project files one mount of a task gets, and copies them.
 
-use std::fs::{DirBuilder, File};
+use std::fs::DirBuilder;
 use std::io::{ErrorKind, Result};
-use std::os::unix::fs::DirBuilderExt as _;
-use std::path::PathBuf;
+use std::os::unix::fs::{DirBuilderExt as _, symlink};
+use std::path::{Path, PathBuf};
 
 use parking_lot::Mutex;
-use skep_image::digest_of;
 use skep_objects::project_files::Entry;
 
 use super::copier::{Copier, read_text};
+use super::restored_file::RestoredFile;
 use super::writers::{Writer, watch};
-use super::{COPY_TIMEOUT, Scope, file_name};
+use super::{COPY_TIMEOUT, Scope};
 
 /// The mounts of different tasks may overlap.
 static COPYING: Mutex<()> = Mutex::new(());
@@ -19,8 +19,11 @@ static COPYING: Mutex<()> = Mutex::new(());
 pub(super) struct ProjectMount {
     pub source: PathBuf,
     pub target: PathBuf,
-    /// Where the task's own copy is, if it gets one.
+    /// Where the task's own copy is, if it gets one. For a shared file that may be rolled back, it is a link instead, because
+    /// that is decided only when the previous task has stopped.
     pub private: PathBuf,
+    /// Of the source's [`RestoredFile`].
+    pub record: PathBuf,
     pub markers: PathBuf,
     pub is_writable: bool,
     /// This or another service can write to the source.
@@ -28,67 +31,100 @@ pub(super) struct ProjectMount {
     pub is_rollback: bool,
 }
 
+#[derive(Debug, PartialEq)]
+pub(super) enum Outcome {
+    /// With the paths that should have got the project's version, and have not.
+    Copied(Vec<PathBuf>),
+    /// The task mounts a [`RestoredFile`].
+    Restored,
+    /// A container has changed the restored file, so the user's edit was moved to this path.
+    EditSaved(PathBuf),
+}
+
 impl ProjectMount {
-    /// Returns the paths that should have got the project's version, and have not.
-    pub(super) fn copy(&self, entry: &Entry, scope: Scope) -> Result<Vec<PathBuf>> {
-        let is_private = scope == Scope::Missing
-            && match self.is_shared {
-                true => self.is_rollback && self.is_edited_configuration(entry)?,
-                false => self.is_rollback || !self.source.exists(),
-            };
-        if is_private {
-            return self.copy_privately(entry);
+    pub(super) fn copy(&self, entry: &Entry, scope: Scope) -> Result<Outcome> {
+        if scope == Scope::Missing && !self.is_shared && (self.is_rollback || !self.source.exists())
+        {
+            self.reset_private()?;
+            let markers = self.private.with_file_name("markers");
+            return Copier::run(&markers, &self.private, entry, false).map(Outcome::Copied);
         }
-        if self.private.exists() {
-            return Ok(Vec::new());
+        if self.private.exists() && !self.private.is_symlink() {
+            return Ok(Outcome::Copied(Vec::new()));
         }
         let _turn = COPYING
             .try_lock_for(COPY_TIMEOUT)
             .ok_or(ErrorKind::TimedOut)?;
         if scope == Scope::Missing && self.source.exists() {
-            return Ok(Vec::new());
+            if (self.is_rollback || self.record.exists()) && self.is_foreign_text(entry) {
+                self.link_private(&self.source)?;
+            }
+            return Ok(Outcome::Copied(Vec::new()));
+        }
+        if self.source.is_file()
+            && let Some(outcome) = self.update_restored(entry)?
+        {
+            return Ok(outcome);
         }
         let kept = Copier::run(&self.markers, &self.source, entry, self.is_writable)?;
-        let is_data = self.is_shared
-            && watch(&self.source, &self.target, &entry.data) == Some(Writer::Container);
-        Ok(if is_data && self.is_rollback {
-            Vec::new()
-        } else {
-            kept
-        })
+        Ok(Outcome::Copied(
+            match self.writer_since(entry).filter(|_| self.is_rollback) {
+                Some(Writer::Container) => Vec::new(),
+                Some(Writer::Host | Writer::Unknown) => vec![self.source.clone()],
+                Some(Writer::Nobody) | None => kept,
+            },
+        ))
     }
 
-    /// Whether the source is the node's own text file, and differs from `old` only by edits on the node. A marker keeps
-    /// that finding for the tasks after a reboot.
-    fn is_edited_configuration(&self, old: &Entry) -> Result<bool> {
-        let text = read_text(&self.source)
-            .filter(|it| !old.is_dir() && !Copier::has_written(&self.markers, &self.source, it));
-        let Some(text) = text else {
-            return Ok(false);
-        };
-        let edit = format!(
-            "{} {} {}",
-            digest_of(&old.data),
-            digest_of(&text),
-            self.source.display()
-        );
-        let marker = self.markers.join(file_name(&edit));
-        match watch(&self.source, &self.target, &old.data) {
-            Some(Writer::Host) => File::create(marker)?.sync_all().map(|()| true),
-            Some(_) => Ok(false),
-            None => Ok(marker.exists()),
+    /// Creates the restored file, or moves it back. `None` if the source is to be updated as usual.
+    fn update_restored(&self, entry: &Entry) -> Result<Option<Outcome>> {
+        let has_link = self.private.is_symlink();
+        let mut restored = RestoredFile::load(&self.record)?;
+        if let Some(file) = restored.take_if(|it| !has_link || !it.is_needed_for(entry)) {
+            let saved = file.move_back(&self.record, || _ = self.writer_since(entry))?;
+            if saved.is_some() {
+                return Ok(saved.map(Outcome::EditSaved));
+            }
         }
+        if !has_link {
+            return Ok(None);
+        }
+        if restored.is_none() && self.is_rollback && self.writer_since(entry) == Some(Writer::Host)
+        {
+            create_parent(&self.record)?;
+            restored = Some(RestoredFile::create(&self.record, &self.source, entry)?);
+        }
+        self.link_private(restored.as_ref().map_or(&self.source, |it| &it.path))?;
+        Ok(restored.map(|_| Outcome::Restored))
     }
 
-    /// The copy's parent holds nothing else, and only root may enter it.
-    fn copy_privately(&self, entry: &Entry) -> Result<Vec<PathBuf>> {
-        let parent = self.private.parent().ok_or(ErrorKind::InvalidInput)?;
-        // An earlier attempt may have left a part.
-        let _ = std::fs::remove_dir_all(parent);
-        DirBuilder::new()
-            .recursive(true)
-            .mode(0o700)
-            .create(parent)?;
-        Copier::run(&parent.join("markers"), &self.private, entry, false)
+    /// Whether the source is a text file that the node has not copied itself.
+    fn is_foreign_text(&self, entry: &Entry) -> bool {
+        !entry.is_dir()
+            && read_text(&self.source)
+                .is_some_and(|it| !Copier::has_written(&self.markers, &self.source, &it))
     }
+
+    /// Also records the source's current version.
+    fn writer_since(&self, version: &Entry) -> Option<Writer> {
+        self.is_shared
+            .then(|| watch(&self.source, &self.target, &version.data))?
+    }
+
+    fn link_private(&self, to: &Path) -> Result<()> {
+        self.reset_private()?;
+        symlink(to, &self.private)
+    }
+
+    /// Its parent holds nothing else, but an earlier attempt may have left a part.
+    fn reset_private(&self) -> Result<()> {
+        let _ = self.private.parent().map(std::fs::remove_dir_all);
+        create_parent(&self.private)
+    }
+}
+
+/// Only root may enter it.
+fn create_parent(path: &Path) -> Result<()> {
+    let parent = path.parent().ok_or(ErrorKind::InvalidInput)?;
+    DirBuilder::new().recursive(true).mode(0o700).create(parent)
 }

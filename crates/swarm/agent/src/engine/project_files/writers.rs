@@ -17,6 +17,7 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::fanotify::{EventFFlags, Fanotify, FanotifyEvent, InitFlags, MarkFlags, MaskFlags};
 use parking_lot::Mutex;
 use skep_image::digest_of;
+use skep_objects::project_files::MAX_BYTES;
 use tracing::warn;
 
 use super::copier::read_text;
@@ -61,6 +62,13 @@ struct History {
 }
 
 impl History {
+    /// Some programs write their configuration back as it was.
+    fn is_unchanged(&self, file: &str) -> bool {
+        self.versions.last().is_some_and(|(digest, writer)| {
+            *writer == Writer::Nobody && fs::read(file).is_ok_and(|it| digest_of(&it) == *digest)
+        })
+    }
+
     fn add(&mut self, writer: Writer) {
         for known in self
             .versions
@@ -95,10 +103,18 @@ impl Files {
     fn add(&mut self, event: &FanotifyEvent) -> Option<()> {
         let link = format!("/proc/self/fd/{}", event.fd()?.as_raw_fd());
         let (opened, meta) = (fs::read_link(&link).ok()?, fs::metadata(&link).ok()?);
+        // Opening a file for writing changes nothing, unless that truncates it, which has no event of its own.
+        if !event.mask().contains(MaskFlags::FAN_MODIFY) && meta.len() > 0 {
+            return Some(());
+        }
         let path = self.by_inode.get(&(meta.dev(), meta.ino()))?;
         let history = self.by_path.get_mut(path)?;
+        if meta.len() <= MAX_BYTES && history.is_unchanged(&link) {
+            return Some(());
+        }
         let is_source = Path::new(opened.to_string_lossy().trim_end_matches(" (deleted)")) == path;
         history.add(match (is_source, history.is_ambiguous) {
+            _ if event.pid().cast_unsigned() == std::process::id() => Writer::Host,
             (false, _) => Writer::Container,
             (true, false) => Writer::Host,
             (true, true) => Writer::Unknown,

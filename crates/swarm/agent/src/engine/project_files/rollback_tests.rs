@@ -1,0 +1,116 @@
+//! Rollbacks of a writable file on the node that has the project. A hard link stands for a container's mount.
+
+use std::fs;
+use std::path::PathBuf;
+
+use skep_objects::project_files::Entry;
+use tempfile::TempDir;
+
+use super::Scope;
+use super::project_mount::{Outcome, ProjectMount};
+
+struct Node(TempDir);
+
+impl Node {
+    fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join(name)
+    }
+
+    fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.path(name)).unwrap()
+    }
+
+    fn sh(&self, script: &str) {
+        let mut shell = std::process::Command::new("sh");
+        let status = shell.current_dir(&self.0).args(["-ec", script]).status();
+        assert!(status.unwrap().success());
+    }
+
+    /// `on_stop` is what the previous task does between the creation and the start of this one.
+    fn start(&self, task: &str, version: &str, on_stop: &str) -> Outcome {
+        let mount = ProjectMount {
+            source: self.path("file"),
+            target: "/file".into(),
+            private: self.path(&format!("tasks/{task}/copy")),
+            record: self.path("restored/record"),
+            markers: self.path("markers"),
+            is_writable: true,
+            is_shared: true,
+            is_rollback: task.starts_with("rollback"),
+        };
+        let entry = Entry {
+            mode: 0o100_644,
+            data: version.into(),
+            ..Entry::default()
+        };
+        mount.copy(&entry, Scope::Missing).unwrap();
+        self.sh(on_stop);
+        let outcome = mount.copy(&entry, Scope::All).unwrap();
+        let mounted = mount.private.canonicalize().unwrap_or(mount.source);
+        fs::hard_link(mounted, self.path(task)).unwrap();
+        outcome
+    }
+
+    fn deploy(&self, version: &str, on_stop: &str) -> Outcome {
+        self.sh(&format!("printf {version} >file"));
+        self.start(version, version, on_stop)
+    }
+}
+
+fn after_bad_deployment(on_stop: &str) -> Node {
+    let node = Node(TempDir::new().unwrap());
+    node.deploy("good", "");
+    node.deploy("bad", on_stop);
+    node
+}
+
+#[test]
+fn tasks_share_one_file_before_during_and_after_a_rollback() {
+    let node = after_bad_deployment("exec 3<>good");
+    assert_eq!(
+        node.start("rollback", "good", "printf bad 1<>bad"),
+        Outcome::Restored
+    );
+    assert_eq!(
+        ["bad", "rollback", "file"].map(|it| node.read(it)),
+        ["good", "good", "bad"]
+    );
+    assert_eq!(node.deploy("fixed", ""), Outcome::Copied(Vec::new()));
+    node.sh("printf + >>rollback; rmdir restored; test \"$(echo file*)\" = file");
+    assert_eq!(
+        ["good", "fixed", "file"].map(|it| node.read(it)),
+        ["fixed+"; 3]
+    );
+}
+
+#[test]
+fn a_write_at_shutdown_makes_the_rollback_of_an_edit_incomplete() {
+    for (first, second) in [("printf + >>good", ""), ("", "printf + >>bad")] {
+        let node = after_bad_deployment(first);
+        assert_eq!(
+            node.start("rollback", "good", second),
+            Outcome::Copied(vec![node.path("file")])
+        );
+        assert_eq!(node.read("rollback"), "bad+");
+    }
+}
+
+#[test]
+fn a_write_at_shutdown_to_a_restored_file_is_kept_beside_the_edit() {
+    let node = after_bad_deployment("");
+    node.start("rollback", "good", "");
+    let Outcome::EditSaved(saved) = node.deploy("fixed", "printf + >>rollback") else {
+        panic!("the edit was not saved");
+    };
+    assert_eq!(fs::read_to_string(saved).unwrap(), "fixed");
+    assert_eq!(["fixed", "file"].map(|it| node.read(it)), ["good+"; 2]);
+}
+
+#[test]
+fn undoing_the_edit_returns_the_written_file_to_the_project() {
+    let node = after_bad_deployment("");
+    node.start("rollback", "good", "");
+    node.start("again", "good", "printf + >>rollback; printf good >file");
+    assert_eq!(["again", "file"].map(|it| node.read(it)), ["good+"; 2]);
+    node.sh("test \"$(echo file*)\" = file");
+}
