@@ -68,6 +68,7 @@ pub(super) async fn copy(
             is_writable: !mount.readonly,
             is_shared: !mount.readonly || flags(reference) & WRITABLE != 0,
             is_rollback,
+            deployed_at: host.file_versions.deployed_at(task),
         };
         let copying =
             tokio::task::spawn_blocking(move || files.copy(&Entry::unpack(&secret.data)?, scope));

@@ -10,6 +10,7 @@ use skep_objects::project_files::Entry;
 
 use super::copier::{Copier, read_text};
 use super::restored_file::RestoredFile;
+use super::versions::Time;
 use super::writers::{Writer, watch};
 use super::{COPY_TIMEOUT, Scope};
 
@@ -29,6 +30,7 @@ pub(super) struct ProjectMount {
     /// This or another service can write to the source.
     pub is_shared: bool,
     pub is_rollback: bool,
+    pub deployed_at: Time,
 }
 
 #[derive(Debug, PartialEq)]
@@ -80,7 +82,10 @@ impl ProjectMount {
     fn update_restored(&self, entry: &Entry) -> Result<Option<Outcome>> {
         let has_link = self.private.is_symlink();
         let mut restored = RestoredFile::load(&self.record)?;
-        if let Some(file) = restored.take_if(|it| !has_link || !it.is_needed_for(entry)) {
+        let is_obsolete = |it: &mut RestoredFile| {
+            it.deployed_at < self.deployed_at && !(has_link && it.is_needed_for(entry))
+        };
+        if let Some(file) = restored.take_if(is_obsolete) {
             let saved = file.move_back(&self.record, || _ = self.writer_since(entry))?;
             if saved.is_some() {
                 return Ok(saved.map(Outcome::EditSaved));
@@ -92,7 +97,12 @@ impl ProjectMount {
         if restored.is_none() && self.is_rollback && self.writer_since(entry) == Some(Writer::Host)
         {
             create_parent(&self.record)?;
-            restored = Some(RestoredFile::create(&self.record, &self.source, entry)?);
+            restored = Some(RestoredFile::create(
+                &self.record,
+                &self.source,
+                entry,
+                self.deployed_at,
+            )?);
         }
         self.link_private(restored.as_ref().map_or(&self.source, |it| &it.path))?;
         Ok(restored.map(|_| Outcome::Restored))

@@ -14,15 +14,16 @@ use skep_image::digest_of;
 use skep_objects::project_files::Entry;
 
 use super::copier::{read, read_text, write};
+use super::versions::Time;
 
 /// Stored as JSON in a file, its `record`, whose directory only root may enter.
 #[derive(Serialize, Deserialize)]
 pub(super) struct RestoredFile {
-    /// Where the inode is now.
     pub path: PathBuf,
-    /// Where it was, without links.
     source: PathBuf,
     digest: String,
+    /// That of the task that needed it. Tasks of the failed deployment may start later, and must not move it back.
+    pub deployed_at: Time,
 }
 
 impl RestoredFile {
@@ -34,7 +35,12 @@ impl RestoredFile {
     }
 
     /// The record is written last. After a crash before that, the project's file has the edit, and is mounted.
-    pub(super) fn create(record: &Path, source: &Path, old: &Entry) -> Result<Self> {
+    pub(super) fn create(
+        record: &Path,
+        source: &Path,
+        old: &Entry,
+        deployed_at: Time,
+    ) -> Result<Self> {
         let source = source.canonicalize()?;
         let edit = read(&source)?.ok_or(ErrorKind::NotFound)?;
         // The data root may be on another file system.
@@ -47,6 +53,7 @@ impl RestoredFile {
             path,
             source,
             digest: digest_of(&old.data),
+            deployed_at,
         };
         skep_files::replace(record, &serde_json::to_vec(&own)?, 0o600, Durability::Full)?;
         Ok(own)

@@ -9,7 +9,8 @@ use tempfile::TempDir;
 use super::Scope;
 use super::project_mount::{Outcome, ProjectMount};
 
-struct Node(TempDir);
+/// The directories of the project and of the data root.
+struct Node(TempDir, TempDir);
 
 impl Node {
     fn path(&self, name: &str) -> PathBuf {
@@ -28,11 +29,21 @@ impl Node {
 
     /// `on_stop` is what the previous task does between the creation and the start of this one.
     fn start(&self, task: &str, version: &str, on_stop: &str) -> Outcome {
+        let order = ["good", "bad", "late", "rollback", "again", "fixed"];
         let mount = ProjectMount {
+            deployed_at: (
+                order
+                    .iter()
+                    .position(|it| *it == task)
+                    .unwrap()
+                    .try_into()
+                    .unwrap(),
+                0,
+            ),
             source: self.path("file"),
             target: "/file".into(),
             private: self.path(&format!("tasks/{task}/copy")),
-            record: self.path("restored/record"),
+            record: self.1.path().join("record"),
             markers: self.path("markers"),
             is_writable: true,
             is_shared: true,
@@ -58,7 +69,7 @@ impl Node {
 }
 
 fn after_bad_deployment(on_stop: &str) -> Node {
-    let node = Node(TempDir::new().unwrap());
+    let node = Node(TempDir::new().unwrap(), TempDir::new().unwrap());
     node.deploy("good", "");
     node.deploy("bad", on_stop);
     node
@@ -76,7 +87,7 @@ fn tasks_share_one_file_before_during_and_after_a_rollback() {
         ["good", "good", "bad"]
     );
     assert_eq!(node.deploy("fixed", ""), Outcome::Copied(Vec::new()));
-    node.sh("printf + >>rollback; rmdir restored; test \"$(echo file*)\" = file");
+    node.sh("printf + >>rollback; test \"$(echo file*)\" = file");
     assert_eq!(
         ["good", "fixed", "file"].map(|it| node.read(it)),
         ["fixed+"; 3]
@@ -112,5 +123,34 @@ fn undoing_the_edit_returns_the_written_file_to_the_project() {
     node.start("rollback", "good", "");
     node.start("again", "good", "printf + >>rollback; printf good >file");
     assert_eq!(["again", "file"].map(|it| node.read(it)), ["good+"; 2]);
+    node.sh("test \"$(echo file*)\" = file");
+}
+
+#[test]
+fn a_late_task_of_the_failed_deployment_does_not_undo_the_rollback() {
+    let node = after_bad_deployment("");
+    node.start("rollback", "good", "");
+    node.start("late", "bad", "");
+    assert_eq!(
+        ["rollback", "file"].map(|it| node.read(it)),
+        ["good", "bad"]
+    );
+}
+
+#[test]
+fn a_write_to_a_replaced_file_does_not_prevent_the_rollback() {
+    let node = after_bad_deployment("");
+    let on_stop = "exec 3>>bad; rm good bad; sed -i s/bad/worse/ file; printf + >&3";
+    assert_eq!(node.start("rollback", "good", on_stop), Outcome::Restored);
+}
+
+#[test]
+fn with_the_data_root_on_another_file_system_the_restored_file_is_in_the_project() {
+    let mut node = after_bad_deployment("");
+    node.1 = TempDir::new_in("/dev/shm").unwrap();
+    node.start("rollback", "good", "");
+    node.sh("grep -qx good file.restored-*");
+    node.deploy("fixed", "");
+    assert_eq!(node.read("rollback"), "fixed");
     node.sh("test \"$(echo file*)\" = file");
 }

@@ -107,6 +107,10 @@ impl Files {
         if !event.mask().contains(MaskFlags::FAN_MODIFY) && meta.len() > 0 {
             return Some(());
         }
+        // An editor has replaced the file, so the project's does not have this write.
+        if meta.nlink() == 0 {
+            return Some(());
+        }
         let path = self.by_inode.get(&(meta.dev(), meta.ino()))?;
         let history = self.by_path.get_mut(path)?;
         if meta.len() <= MAX_BYTES && history.is_unchanged(&link) {
