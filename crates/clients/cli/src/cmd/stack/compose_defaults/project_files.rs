@@ -100,7 +100,11 @@ pub(super) fn add(
             let has_original = may_be_data && local.contains(text(spec, "/Name"));
             is_enabled(spec) && !has_original && !targets(spec, source).is_empty()
         };
-        if !is_data_path(source) || source.contains("{{") || !stack.services.iter().any(is_user) {
+        if source.contains("{{") || !stack.services.iter().any(is_user) {
+            continue;
+        }
+        if !is_data_path(source) {
+            warnings.extend(system_path_warning(path));
             continue;
         }
         let relative = path.strip_prefix(dir).unwrap_or(path).display();
@@ -146,6 +150,14 @@ pub(super) fn add(
         }
     }
     Ok(warnings)
+}
+
+/// A socket or a device needs none.
+fn system_path_warning(path: &Path) -> Option<String> {
+    (path.is_file() || path.is_dir()).then(|| format!(
+        "WARNING: {} is under a system path, so it is not copied to the nodes, and a change does not roll out. Move the project.",
+        path.display()
+    ))
 }
 
 /// Configuration files are often mounted without `:ro`.

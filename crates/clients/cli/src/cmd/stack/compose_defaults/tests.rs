@@ -163,3 +163,11 @@ fn a_second_stack_from_one_directory_is_refused_if_it_would_write_the_same_data(
         }
     }
 }
+
+#[test]
+fn a_project_under_a_system_path_gets_a_warning() {
+    let dir = tempfile::tempdir_in("/dev/shm").unwrap();
+    fs::write(dir.path().join("conf"), "a").unwrap();
+    let (_, warning) = deploy(dir.path(), "volumes: ['./conf:/a']", &[]).unwrap();
+    assert!(warning.contains("conf is under a system path"), "{warning}");
+}
