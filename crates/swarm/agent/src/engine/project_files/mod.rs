@@ -82,12 +82,18 @@ pub(super) async fn copy(
         let mut kept = Vec::new();
         match outcome.map_err(failed)? {
             Outcome::Copied(paths) => kept = paths,
-            Outcome::Restored => restored.push(mount.source.as_str()),
-            Outcome::EditSaved(path) => missed.push(format!(
-                "{} (a container has changed it since the rollback; merge your edit from {})",
-                mount.source,
-                path.display()
-            )),
+            Outcome::Restored(path) => {
+                restored.push((mount.source.as_str(), path.display().to_string()))
+            }
+            // It comes first, because a long list is cut, and the leader fails the release for this text.
+            Outcome::EditSaved(path) => missed.insert(
+                0,
+                format!(
+                    "{} (a container has changed it since the rollback; merge your edit from {})",
+                    mount.source,
+                    path.display()
+                ),
+            ),
         }
         for path in kept {
             warn!(path = %path.display(), "a project file was not copied, because this node has its own data there");
@@ -123,7 +129,7 @@ pub(super) fn inherit(host: &Host, task: &Arc<Task>) {
     }
 }
 
-fn warning(host: &Host, missed: &[String], restored: &[&str]) -> Option<String> {
+fn warning(host: &Host, missed: &[String], restored: &[(&str, String)]) -> Option<String> {
     let node = || host.engine.describe_host().hostname;
     if !missed.is_empty() {
         let paths = list(missed.iter().map(String::as_str));
@@ -133,8 +139,8 @@ fn warning(host: &Host, missed: &[String], restored: &[&str]) -> Option<String> 
         ));
     }
     (!restored.is_empty()).then(|| format!(
-        "until the next deployment, the task has the old version of {} instead of the edited one on {}",
-        list(restored.iter().copied()), node()
+        "until the next deployment, the task has the old version of {} instead of the edited one on {}, and writes to {}",
+        list(restored.iter().map(|it| it.0)), node(), list(restored.iter().map(|it| it.1.as_str()))
     ))
 }
 

@@ -8,10 +8,10 @@ use std::path::{Path, PathBuf};
 use parking_lot::Mutex;
 use skep_objects::project_files::Entry;
 
-use super::copier::{Copier, read_text};
-use super::restored_file::RestoredFile;
+use super::copier::{Copier, read, read_text};
+use super::restored_file::{Content, RestoredFile, saved_edit};
 use super::versions::Time;
-use super::writers::{Writer, watch};
+use super::writers::{Writer, note_edit, watch};
 use super::{COPY_TIMEOUT, Scope};
 
 /// The mounts of different tasks may overlap.
@@ -37,8 +37,8 @@ pub(super) struct ProjectMount {
 pub(super) enum Outcome {
     /// With the paths that should have got the project's version, and have not.
     Copied(Vec<PathBuf>),
-    /// The task mounts a [`RestoredFile`].
-    Restored,
+    /// The task mounts the [`RestoredFile`] at this path.
+    Restored(PathBuf),
     /// A container has changed the restored file, so the user's edit was moved to this path.
     EditSaved(PathBuf),
 }
@@ -69,13 +69,13 @@ impl ProjectMount {
             return Ok(outcome);
         }
         let kept = Copier::run(&self.markers, &self.source, entry, self.is_writable)?;
-        Ok(Outcome::Copied(
-            match self.writer_since(entry).filter(|_| self.is_rollback) {
-                Some(Writer::Container) => Vec::new(),
-                Some(Writer::Host | Writer::Unknown) => vec![self.source.clone()],
-                Some(Writer::Nobody) | None => kept,
-            },
-        ))
+        let kept = match self.writer_since(entry).filter(|_| self.is_rollback) {
+            Some(Writer::Container) => Vec::new(),
+            Some(Writer::Host | Writer::Unknown) => vec![self.source.clone()],
+            Some(Writer::Nobody) | None => kept,
+        };
+        let saved = kept.first().and_then(|_| saved_edit(&self.source, entry));
+        Ok(saved.map_or(Outcome::Copied(kept), Outcome::EditSaved))
     }
 
     /// Creates the restored file, or moves it back. `None` if the source is to be updated as usual.
@@ -86,26 +86,28 @@ impl ProjectMount {
             it.deployed_at < self.deployed_at && !(has_link && it.is_needed_for(entry))
         };
         if let Some(file) = restored.take_if(is_obsolete) {
-            let saved = file.move_back(&self.record, || _ = self.writer_since(entry))?;
-            if saved.is_some() {
-                return Ok(saved.map(Outcome::EditSaved));
+            let content = file.move_back(&self.record)?;
+            self.writer_since(entry);
+            match content {
+                Content::Edit => note_edit(&self.source, file.digest),
+                Content::Data => {}
+                Content::Conflict(saved) => return Ok(Some(Outcome::EditSaved(saved))),
             }
         }
         if !has_link {
             return Ok(None);
         }
-        if restored.is_none() && self.is_rollback && self.writer_since(entry) == Some(Writer::Host)
+        if restored.is_none()
+            && self.is_rollback
+            && let Some(edit) = read(&self.source.canonicalize()?)?
+            && self.writer_since(entry) == Some(Writer::Host)
         {
             create_parent(&self.record)?;
-            restored = Some(RestoredFile::create(
-                &self.record,
-                &self.source,
-                entry,
-                self.deployed_at,
-            )?);
+            restored =
+                RestoredFile::create(&self.record, &self.source, entry, &edit, self.deployed_at)?;
         }
         self.link_private(restored.as_ref().map_or(&self.source, |it| &it.path))?;
-        Ok(restored.map(|_| Outcome::Restored))
+        Ok(restored.map(|it| Outcome::Restored(it.path)))
     }
 
     /// Whether the source is a text file that the node has not copied itself.

@@ -1,7 +1,8 @@
 //! Rolls back a writable text file for the containers, while the project keeps the user's edit.
 //!
 //! The mounted inode is moved out of the project and gets the old content, and a new file with the edit takes its name. The next
-//! deployment moves the inode back. So old and new tasks always share one file, and no write of theirs is lost.
+//! deployment moves the inode back. So running tasks share one file with those that replace them. The inode is only written while
+//! it is outside the project, so that a crash or a full disk cannot damage the edit.
 
 use std::fs::{self, File};
 use std::io::{ErrorKind, Result};
@@ -16,12 +17,23 @@ use skep_objects::project_files::Entry;
 use super::copier::{read, read_text, write};
 use super::versions::Time;
 
+const EDITED: &str = "edited";
+
+/// What the project's file has after it was moved back.
+pub(super) enum Content {
+    Edit,
+    /// What a container has written. The user has undone the edit.
+    Data,
+    /// What a container has written. The edit is saved at this path.
+    Conflict(PathBuf),
+}
+
 /// Stored as JSON in a file, its `record`, whose directory only root may enter.
 #[derive(Serialize, Deserialize)]
 pub(super) struct RestoredFile {
     pub path: PathBuf,
     source: PathBuf,
-    digest: String,
+    pub digest: String,
     /// That of the task that needed it. Tasks of the failed deployment may start later, and must not move it back.
     pub deployed_at: Time,
 }
@@ -35,20 +47,25 @@ impl RestoredFile {
     }
 
     /// The record is written last. After a crash before that, the project's file has the edit, and is mounted.
+    /// `None` if a container has written to the file since `edit` was read.
     pub(super) fn create(
         record: &Path,
         source: &Path,
         old: &Entry,
+        edit: &Entry,
         deployed_at: Time,
-    ) -> Result<Self> {
+    ) -> Result<Option<Self>> {
         let source = source.canonicalize()?;
-        let edit = read(&source)?.ok_or(ErrorKind::NotFound)?;
         // The data root may be on another file system.
         let path =
             link(&source, record, "restored").or_else(|_| link(&source, &source, "restored"))?;
-        write(&source, &edit, &edit, false)?;
+        write(&source, edit, edit, false)?;
         sync_parent(&source)?;
-        write(&path, old, &edit, true)?;
+        if read_text(&path).as_ref() != Some(&edit.data) {
+            fs::rename(&path, &source)?;
+            return sync_parent(&source).map(|()| None);
+        }
+        write(&path, old, edit, true)?;
         let own = Self {
             path,
             source,
@@ -56,7 +73,7 @@ impl RestoredFile {
             deployed_at,
         };
         skep_files::replace(record, &serde_json::to_vec(&own)?, 0o600, Durability::Full)?;
-        Ok(own)
+        Ok(Some(own))
     }
 
     /// Whether a task with this version needs it, because the project still has another one.
@@ -65,29 +82,39 @@ impl RestoredFile {
             && read_text(&self.source).is_some_and(|it| it != version.data)
     }
 
-    /// Moves the inode back, calls `on_return`, and writes the project's content to it. If a container has changed it, it stays
-    /// as it is, and the result is the path at which the user's edit is saved.
-    pub(super) fn move_back(
-        self,
-        record: &Path,
-        on_return: impl FnOnce(),
-    ) -> Result<Option<PathBuf>> {
+    /// Writes the project's content to the inode, and moves it back. If a container has changed it, it is not written.
+    /// It can be repeated after a crash at any step.
+    pub(super) fn move_back(&self, record: &Path) -> Result<Content> {
         let edit = read(&self.source)?.ok_or(ErrorKind::NotFound)?;
-        let saved = link(&self.source, &self.source, "edited")?;
+        let is_old = |content: &[u8]| digest_of(content) == self.digest;
+        let save_edit = || link(&self.source, &self.source, EDITED).map(Content::Conflict);
+        let content = match read_text(&self.path) {
+            // Too large to be read, or no regular file.
+            _ if edit.mode == 0 || edit.is_symlink() => save_edit()?,
+            Some(now) if now == edit.data || is_old(&now) => {
+                write(&self.path, &edit, &edit, true)?;
+                Content::Edit
+            }
+            _ if is_old(&edit.data) => Content::Data,
+            _ => save_edit()?,
+        };
         fs::rename(&self.path, &self.source)?;
         sync_parent(&self.source)?;
         fs::remove_file(record)?;
-        on_return();
-        let is_old = |content: &[u8]| digest_of(content) == self.digest;
-        match read_text(&self.source) {
-            // Too large to be read, or no regular file.
-            _ if edit.mode == 0 || edit.is_symlink() => return Ok(Some(saved)),
-            Some(now) if is_old(&now) => write(&self.source, &edit, &edit, true)?,
-            now if is_old(&edit.data) || now.as_ref() == Some(&edit.data) => {}
-            _ => return Ok(Some(saved)),
-        }
-        fs::remove_file(saved).map(|()| None)
+        Ok(content)
     }
+}
+
+/// Where [`RestoredFile::move_back`] has saved this version, for another task or before a crash.
+pub(super) fn saved_edit(source: &Path, version: &Entry) -> Option<PathBuf> {
+    let source = source.canonicalize().ok().filter(|it| it.is_file())?;
+    let prefix = format!("{}.{EDITED}-", source.file_name()?.to_str()?);
+    fs::read_dir(source.parent()?)
+        .ok()?
+        .flatten()
+        .filter(|it| it.file_name().to_string_lossy().starts_with(&prefix))
+        .map(|it| it.path())
+        .find(|it| read_text(it).as_ref() == Some(&version.data))
 }
 
 /// Makes the hard link `BASE.LABEL-INODE`.

@@ -8,6 +8,7 @@ use tempfile::TempDir;
 
 use super::Scope;
 use super::project_mount::{Outcome, ProjectMount};
+use super::restored_file::RestoredFile;
 
 /// The directories of the project and of the data root.
 struct Node(TempDir, TempDir);
@@ -21,6 +22,13 @@ impl Node {
         fs::read_to_string(self.path(name)).unwrap()
     }
 
+    fn restored(&self) -> PathBuf {
+        RestoredFile::load(&self.1.path().join("record"))
+            .unwrap()
+            .unwrap()
+            .path
+    }
+
     fn sh(&self, script: &str) {
         let mut shell = std::process::Command::new("sh");
         let status = shell.current_dir(&self.0).args(["-ec", script]).status();
@@ -29,7 +37,15 @@ impl Node {
 
     /// `on_stop` is what the previous task does between the creation and the start of this one.
     fn start(&self, task: &str, version: &str, on_stop: &str) -> Outcome {
-        let order = ["good", "bad", "late", "rollback", "again", "fixed"];
+        let order = [
+            "good",
+            "bad",
+            "late",
+            "rollback",
+            "again",
+            "fixed",
+            "rollback2",
+        ];
         let mount = ProjectMount {
             deployed_at: (
                 order
@@ -78,10 +94,8 @@ fn after_bad_deployment(on_stop: &str) -> Node {
 #[test]
 fn tasks_share_one_file_before_during_and_after_a_rollback() {
     let node = after_bad_deployment("exec 3<>good");
-    assert_eq!(
-        node.start("rollback", "good", "printf bad 1<>bad"),
-        Outcome::Restored
-    );
+    let outcome = node.start("rollback", "good", "printf bad 1<>bad");
+    assert_eq!(outcome, Outcome::Restored(node.restored()));
     assert_eq!(
         ["bad", "rollback", "file"].map(|it| node.read(it)),
         ["good", "good", "bad"]
@@ -141,7 +155,10 @@ fn a_late_task_of_the_failed_deployment_does_not_undo_the_rollback() {
 fn a_write_to_a_replaced_file_does_not_prevent_the_rollback() {
     let node = after_bad_deployment("");
     let on_stop = "exec 3>>bad; rm good bad; sed -i s/bad/worse/ file; printf + >&3";
-    assert_eq!(node.start("rollback", "good", on_stop), Outcome::Restored);
+    assert_eq!(
+        node.start("rollback", "good", on_stop),
+        Outcome::Restored(node.restored())
+    );
 }
 
 #[test]
@@ -153,4 +170,54 @@ fn with_the_data_root_on_another_file_system_the_restored_file_is_in_the_project
     node.deploy("fixed", "");
     assert_eq!(node.read("rollback"), "fixed");
     node.sh("test \"$(echo file*)\" = file");
+}
+
+#[test]
+fn the_deployment_after_a_rollback_can_be_rolled_back() {
+    let node = after_bad_deployment("");
+    node.start("rollback", "good", "");
+    node.deploy("fixed", "");
+    node.start("rollback2", "good", "");
+    assert_eq!(
+        ["rollback2", "file"].map(|it| node.read(it)),
+        ["good", "fixed"]
+    );
+}
+
+#[test]
+fn a_write_after_the_edit_was_read_is_not_rolled_back() {
+    let node = after_bad_deployment("");
+    let (file, record) = (node.path("file"), node.path("record"));
+    let edit = super::copier::read(&file).unwrap().unwrap();
+    node.sh("printf + >>bad");
+    let restored = RestoredFile::create(&record, &file, &Entry::default(), &edit, (0, 0));
+    assert!(restored.unwrap().is_none());
+    node.sh("printf + >>bad");
+    assert_eq!(node.read("file"), "bad++");
+}
+
+#[test]
+fn after_a_crash_at_any_step_of_moving_back_the_edit_is_deployed_or_its_path_is_reported() {
+    let save = "printf + >>$R; ln file file.edited-$(stat -c %i file)";
+    for (before_crash, mounted) in [
+        ("printf fi 1<>$R", "fiod"),
+        ("printf fixed >$R", "fixed"),
+        ("printf fixed >$R; mv $R file", "fixed"),
+        (save, "good+"),
+        (&format!("{save}; mv $R file"), "good+"),
+    ] {
+        let node = after_bad_deployment("");
+        node.start("rollback", "good", "");
+        let steps = format!("R='{}'; {before_crash}", node.restored().display());
+        let edit = match node.deploy("fixed", &steps) {
+            Outcome::EditSaved(path) => path,
+            _ => node.path("file"),
+        };
+        assert_eq!(fs::read_to_string(edit).unwrap(), "fixed", "{steps}");
+        assert_eq!(
+            ["rollback", "fixed", "file"].map(|it| node.read(it)),
+            [mounted; 3],
+            "{steps}"
+        );
+    }
 }
