@@ -217,7 +217,7 @@ fn what_a_container_writes_to_a_restored_file_returns_to_the_project() {
     skep(manager, "service update -q --force shop_app");
     assert_eq!(mounted_conf(host), "old+");
 
-    let warning = deploy("edited again").stderr;
+    let warning = deploy("edited again").refused();
     assert_eq!(mounted_conf(host), "old+");
     let saved = warning
         .split([' ', ')'])
@@ -229,6 +229,8 @@ fn what_a_container_writes_to_a_restored_file_returns_to_the_project() {
     in_app(host, "printf + >>/conf/app").ok();
     let original = cluster.dir().join("project/conf/app");
     assert_eq!(fs::read_to_string(original).unwrap(), "old++");
+    deploy("merged").ok();
+    assert_eq!(mounted_conf(host), "merged");
 }
 
 #[test]

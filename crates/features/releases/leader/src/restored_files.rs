@@ -1,9 +1,14 @@
-//! Marks the project files that a rollback restores, and finds those that a node has not restored.
+//! Marks the project files that a rollback restores, and finds those that a node has not restored or updated afterwards.
 
 use skep_manager::support::is_live;
 use skep_objects::project_files::{NOT_COPIED, RESTORED, flags, set_flags};
 use skep_objects::swarmkit::{SecretReference, Service, ServiceSpec};
 use skep_store::View;
+
+use crate::health::created_at;
+
+/// In a node's warning about a restored file that both a container and the user have changed.
+const CONFLICT: &str = "a container has changed it since the rollback";
 
 fn references(spec: &ServiceSpec) -> impl Iterator<Item = &SecretReference> {
     spec.container_spec().into_iter().flat_map(|it| &it.secrets)
@@ -28,8 +33,17 @@ pub fn mark(spec: &mut ServiceSpec, current: &ServiceSpec) {
 /// The warning of a task that runs with other files than the restored ones.
 pub fn not_restored<'a>(view: &'a View, service: &'a Service) -> Option<&'a str> {
     references(service.spec.as_ref()?).find(|it| flags(it) & RESTORED != 0)?;
+    warnings(view, service, 0).next()
+}
+
+/// The warning of a task that runs without the user's edit, and was created at `since` or later.
+pub fn conflict<'a>(view: &'a View, service: &'a Service, since: i64) -> Option<&'a str> {
+    warnings(view, service, since).find(|it| it.contains(CONFLICT))
+}
+
+fn warnings<'a>(view: &'a View, service: &'a Service, since: i64) -> impl Iterator<Item = &'a str> {
     view.tasks_by_service(&service.id)
-        .filter(|it| is_live(it))
+        .filter(move |it| is_live(it) && created_at(it) >= since)
         .filter_map(|it| Some(it.status.as_ref()?.err.as_str()))
-        .find(|it| it.starts_with(NOT_COPIED))
+        .filter(|it| it.starts_with(NOT_COPIED))
 }

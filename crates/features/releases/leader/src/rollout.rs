@@ -83,7 +83,10 @@ impl Rollout<'_> {
             ));
         }
         if is_pruned && self.progress.steps.iter().all(|it| self.is_ready(it, now)) {
-            if let Some(failure) = self.incomplete_rollback(tx) {
+            if let Some(failure) = self
+                .file_conflict(tx)
+                .or_else(|| self.incomplete_rollback(tx))
+            {
                 self.progress.put(tx)?;
                 return Ok(Next::Fail(failure));
             }
@@ -92,6 +95,15 @@ impl Rollout<'_> {
         }
         self.progress.put(tx)?;
         Ok(self.judge(now, self.progress.steps != before))
+    }
+
+    fn file_conflict(&self, view: &View) -> Option<Failure> {
+        let since = self.progress.release.created * 1000;
+        let warning = self.progress.steps.iter().find_map(|it| {
+            restored_files::conflict(view, view.service_by_name(&it.service)?, since)
+        })?;
+        let text = format!("the services run, but {warning}. Then deploy again");
+        Some(Failure::of(text, None))
     }
 
     fn incomplete_rollback(&self, view: &View) -> Option<Failure> {
