@@ -1,4 +1,5 @@
 //! Runs the commands of `docs/manual/tutorial.md`. Its two base images are stand-ins that mount this machine's PostgreSQL.
+//! `SKEP_PROGRAM` names an installed program to run them with.
 
 use std::fs::{self, File};
 
@@ -48,7 +49,7 @@ fn settings(lab: &Lab, bucket: &Bucket) -> String {
     let binds = lab.dir().join("binds.yml");
     fs::write(&binds, services).unwrap();
     let (path, first) = (
-        ssh::install(lab.dir(), PROGRAM.as_ref()).unwrap(),
+        ssh::install(lab.dir(), &lab.hosts[0].program).unwrap(),
         lab.hosts[0].address,
     );
     format!(
@@ -64,7 +65,8 @@ fn settings(lab: &Lab, bucket: &Bucket) -> String {
 
 #[test]
 fn the_commands_of_the_tutorial_work() {
-    let mut lab = Lab::new(&LabSpec::new(PROGRAM, 3)).unwrap();
+    let program = std::env::var("SKEP_PROGRAM").unwrap_or_else(|_| PROGRAM.to_owned());
+    let mut lab = Lab::new(&LabSpec::new(program, 3)).unwrap();
     lab.hosts.iter_mut().for_each(|it| it.start().unwrap());
     let first = &lab.hosts[0];
     lab.hosts.iter().for_each(import_images);
