@@ -228,9 +228,10 @@ fn what_a_container_writes_to_a_restored_file_returns_to_the_project() {
     );
     in_app(host, "printf + >>/conf/app").ok();
     let original = cluster.dir().join("project/conf/app");
-    assert_eq!(fs::read_to_string(original).unwrap(), "old++");
-    deploy("merged").ok();
-    assert_eq!(mounted_conf(host), "merged");
+    assert_eq!(fs::read_to_string(&original).unwrap(), "old++");
+    fs::rename(saved.unwrap(), original).unwrap();
+    deploy("edited again").ok();
+    assert_eq!(mounted_conf(host), "edited again");
 }
 
 #[test]

@@ -86,8 +86,13 @@ impl Applier<'_> {
             stored.spec.clone().unwrap_or_default(),
             spec.clone(),
         );
-        spec.task.get_or_insert_default().force_update =
-            old.task.as_ref().map_or(0, |it| it.force_update);
+        // If the user resolves it by keeping the edit, the spec does not change.
+        let has_conflict = restored_files::conflict(self.tx, stored).is_some();
+        spec.task.get_or_insert_default().force_update = old
+            .task
+            .as_ref()
+            .map_or(0, |it| it.force_update)
+            .wrapping_add(has_conflict.into());
         let request = update_request(stored, spec);
         // The control API completes a spec, so only its result can be compared.
         let mut trial = self.tx.dry_run();
@@ -109,9 +114,9 @@ impl Applier<'_> {
             .log
             .push(format!("Updating service {name} (id: {})", stored.id));
         release.log.extend(specs::notable_changes(&old, &new));
-        release
-            .changed
-            .extend((normalized(&new) != normalized(&old)).then(|| name.to_owned()));
+        release.changed.extend(
+            (has_conflict || normalized(&new) != normalized(&old)).then(|| name.to_owned()),
+        );
         Ok(())
     }
 

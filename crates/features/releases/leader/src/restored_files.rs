@@ -5,8 +5,6 @@ use skep_objects::project_files::{NOT_COPIED, RESTORED, flags, set_flags};
 use skep_objects::swarmkit::{SecretReference, Service, ServiceSpec};
 use skep_store::View;
 
-use crate::health::created_at;
-
 /// In a node's warning about a restored file that both a container and the user have changed.
 const CONFLICT: &str = "a container has changed it since the rollback";
 
@@ -33,17 +31,17 @@ pub fn mark(spec: &mut ServiceSpec, current: &ServiceSpec) {
 /// The warning of a task that runs with other files than the restored ones.
 pub fn not_restored<'a>(view: &'a View, service: &'a Service) -> Option<&'a str> {
     references(service.spec.as_ref()?).find(|it| flags(it) & RESTORED != 0)?;
-    warnings(view, service, 0).next()
+    warnings(view, service).next()
 }
 
-/// The warning of a task that runs without the user's edit, and was created at `since` or later.
-pub fn conflict<'a>(view: &'a View, service: &'a Service, since: i64) -> Option<&'a str> {
-    warnings(view, service, since).find(|it| it.contains(CONFLICT))
+/// The warning of a task that runs without the user's edit.
+pub fn conflict<'a>(view: &'a View, service: &'a Service) -> Option<&'a str> {
+    warnings(view, service).find(|it| it.contains(CONFLICT))
 }
 
-fn warnings<'a>(view: &'a View, service: &'a Service, since: i64) -> impl Iterator<Item = &'a str> {
+fn warnings<'a>(view: &'a View, service: &'a Service) -> impl Iterator<Item = &'a str> {
     view.tasks_by_service(&service.id)
-        .filter(move |it| is_live(it) && created_at(it) >= since)
+        .filter(|it| is_live(it))
         .filter_map(|it| Some(it.status.as_ref()?.err.as_str()))
         .filter(|it| it.starts_with(NOT_COPIED))
 }

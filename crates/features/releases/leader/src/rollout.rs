@@ -98,10 +98,10 @@ impl Rollout<'_> {
     }
 
     fn file_conflict(&self, view: &View) -> Option<Failure> {
-        let since = self.progress.release.created * 1000;
-        let warning = self.progress.steps.iter().find_map(|it| {
-            restored_files::conflict(view, view.service_by_name(&it.service)?, since)
-        })?;
+        let warning =
+            self.progress.steps.iter().find_map(|it| {
+                restored_files::conflict(view, view.service_by_name(&it.service)?)
+            })?;
         let text = format!("the services run, but {warning}. Then deploy again");
         Some(Failure::of(text, None))
     }

@@ -69,6 +69,11 @@ impl<'a> Copier<'a> {
         marker(markers, path, Some(content)).exists()
     }
 
+    /// Afterwards, any version that the path does not get is reported, even one that it has had.
+    pub(super) fn forget_version(markers: &Path, path: &Path) {
+        let _ = fs::remove_file(version_link(markers, path));
+    }
+
     /// `at` reaches `path` through its open parent. Beside the node's own data, only text is updated: a file of a database
     /// must not be added, replaced or removed, even if so far only its journal was written.
     fn update(
@@ -132,7 +137,7 @@ impl<'a> Copier<'a> {
             }
         }
         if wanted.is_none() {
-            let _ = fs::remove_file(self.version_link(path));
+            Self::forget_version(self.markers, path);
         }
         match &found {
             Some(old) if wanted.map(content) != Some(content(old)) => {
@@ -181,7 +186,7 @@ impl<'a> Copier<'a> {
 
     /// Whether this is the last version of the project that the path had. Then only the node has changed it since.
     fn had_version(&self, path: &Path, entry: &Entry) -> bool {
-        let last = fs::read_link(self.version_link(path));
+        let last = fs::read_link(version_link(self.markers, path));
         last.is_ok_and(|it| it == self.marker(path, content(entry)))
     }
 
@@ -189,12 +194,11 @@ impl<'a> Copier<'a> {
         if self.had_version(path, entry) {
             return Ok(());
         }
-        let _ = fs::remove_file(self.version_link(path));
-        symlink(self.marker(path, content(entry)), self.version_link(path))
-    }
-
-    fn version_link(&self, path: &Path) -> PathBuf {
-        self.marker(path, None).with_extension("version")
+        Self::forget_version(self.markers, path);
+        symlink(
+            self.marker(path, content(entry)),
+            version_link(self.markers, path),
+        )
     }
 
     fn is_own(&self, path: &Path, entry: &Entry) -> bool {
@@ -217,6 +221,10 @@ fn marker(markers: &Path, path: &Path, content: Option<&[u8]>) -> PathBuf {
         .take(16)
         .fold(0, |all: u128, it| (all << 8) | u128::from(*it));
     markers.join(format!("{number:032x}"))
+}
+
+fn version_link(markers: &Path, path: &Path) -> PathBuf {
+    marker(markers, path, None).with_extension("version")
 }
 
 /// A directory has no content.

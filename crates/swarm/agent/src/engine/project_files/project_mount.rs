@@ -11,7 +11,7 @@ use skep_objects::project_files::Entry;
 use super::copier::{Copier, read, read_text};
 use super::restored_file::{Content, RestoredFile, saved_edit};
 use super::versions::Time;
-use super::writers::{Writer, note_edit, watch};
+use super::writers::{Writer, note_writer, watch};
 use super::{COPY_TIMEOUT, Scope};
 
 /// The mounts of different tasks may overlap.
@@ -88,10 +88,14 @@ impl ProjectMount {
         if let Some(file) = restored.take_if(is_obsolete) {
             let content = file.move_back(&self.record)?;
             self.writer_since(entry);
-            match content {
-                Content::Edit => note_edit(&self.source, file.digest),
-                Content::Data => {}
-                Content::Conflict(saved) => return Ok(Some(Outcome::EditSaved(saved))),
+            let writer = match content {
+                Content::Edit => Writer::Host,
+                Content::Data | Content::Conflict(_) => Writer::Container,
+            };
+            note_writer(&self.source, file.digest, writer);
+            if let Content::Conflict(saved) = content {
+                Copier::forget_version(&self.markers, &self.source);
+                return Ok(Some(Outcome::EditSaved(saved)));
             }
         }
         if !has_link {

@@ -221,3 +221,17 @@ fn after_a_crash_at_any_step_of_moving_back_the_edit_is_deployed_or_its_path_is_
         );
     }
 }
+
+#[test]
+fn every_task_reports_a_conflict_and_its_rollback_is_complete() {
+    let node = after_bad_deployment("");
+    node.start("rollback", "good", "");
+    let first = node.start("again", "bad", "printf + >>rollback");
+    assert!(matches!(first, Outcome::EditSaved(_)));
+    assert_eq!(node.start("fixed", "bad", ""), first);
+    assert_eq!(
+        node.start("rollback2", "good", ""),
+        Outcome::Copied(Vec::new())
+    );
+    assert_eq!(node.read("rollback2"), "good+");
+}

@@ -188,8 +188,8 @@ pub(super) fn watch(source: &Path, target: &Path, old: &[u8]) -> Option<Writer> 
         .or(otherwise)
 }
 
-/// Records that only an edit lies between the version with this digest and the one that [`watch`] has just seen.
-pub(super) fn note_edit(source: &Path, digest: String) {
+/// Records who has written between the version with this digest and the one that [`watch`] has just seen.
+pub(super) fn note_writer(source: &Path, digest: String, writer: Writer) {
     if let Ok(path) = source.canonicalize()
         && let Some(mut files) = FILES.try_lock_for(super::COPY_TIMEOUT)
         && let Some(History { versions, .. }) = files.by_path.get_mut(&path)
@@ -198,6 +198,6 @@ pub(super) fn note_edit(source: &Path, digest: String) {
             .is_some_and(|it| it.0 != digest && it.1 == Writer::Nobody)
     {
         versions.retain(|it| it.0 != digest);
-        versions.insert(versions.len() - 1, (digest, Writer::Host));
+        versions.insert(versions.len() - 1, (digest, writer));
     }
 }
