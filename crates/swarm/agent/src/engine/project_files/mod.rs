@@ -2,7 +2,7 @@
 //!
 //! What no service writes to, and the node does not have, goes to a directory of the task instead. Then a hook, an update or
 //! another stack cannot change the files of running tasks. After a rollback, it goes there even if the node has the path.
-//! A writable text file that no container has written to is rolled back by `restored_file`.
+//! A writable text file that no container has written to since its edit is rolled back by `restored_file`.
 
 mod copier;
 mod project_mount;

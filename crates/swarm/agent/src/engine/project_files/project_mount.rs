@@ -11,7 +11,7 @@ use skep_objects::project_files::Entry;
 use super::copier::{Copier, read, read_text};
 use super::restored_file::{Content, RestoredFile, saved_edit};
 use super::versions::Time;
-use super::writers::{Writer, note_writer, watch};
+use super::writers::{Writer, before_edit, note_writer, watch};
 use super::{COPY_TIMEOUT, Scope};
 
 /// The mounts of different tasks may overlap.
@@ -71,7 +71,9 @@ impl ProjectMount {
         let kept = Copier::run(&self.markers, &self.source, entry, self.is_writable)?;
         let kept = match self.writer_since(entry).filter(|_| self.is_rollback) {
             Some(Writer::Container) => Vec::new(),
-            Some(Writer::Host | Writer::Unknown) => vec![self.source.clone()],
+            Some(Writer::Host | Writer::ContainerThenHost | Writer::Unknown) => {
+                vec![self.source.clone()]
+            }
             Some(Writer::Nobody) | None => kept,
         };
         let saved = kept.first().and_then(|_| saved_edit(&self.source, entry));
@@ -89,6 +91,7 @@ impl ProjectMount {
             let content = file.move_back(&self.record)?;
             self.writer_since(entry);
             let writer = match content {
+                Content::Edit if file.written_digest.is_some() => Writer::ContainerThenHost,
                 Content::Edit => Writer::Host,
                 Content::Data | Content::Conflict(_) => Writer::Container,
             };
@@ -104,11 +107,17 @@ impl ProjectMount {
         if restored.is_none()
             && self.is_rollback
             && let Some(edit) = read(&self.source.canonicalize()?)?
-            && self.writer_since(entry) == Some(Writer::Host)
+            && let Some(content) = self.without_edit(entry)
         {
             create_parent(&self.record)?;
-            restored =
-                RestoredFile::create(&self.record, &self.source, entry, &edit, self.deployed_at)?;
+            restored = RestoredFile::create(
+                &self.record,
+                &self.source,
+                entry,
+                content,
+                &edit,
+                self.deployed_at,
+            )?;
         }
         self.link_private(restored.as_ref().map_or(&self.source, |it| &it.path))?;
         Ok(restored.map(|it| Outcome::Restored(it.path)))
@@ -119,6 +128,15 @@ impl ProjectMount {
         !entry.is_dir()
             && read_text(&self.source)
                 .is_some_and(|it| !Copier::has_written(&self.markers, &self.source, &it))
+    }
+
+    /// The source's content without the edits since `version`, if that lacks no write of a container.
+    fn without_edit(&self, version: &Entry) -> Option<Vec<u8>> {
+        match self.writer_since(version)? {
+            Writer::Host => Some(version.data.clone()),
+            Writer::ContainerThenHost => before_edit(&self.source),
+            Writer::Nobody | Writer::Container | Writer::Unknown => None,
+        }
     }
 
     /// Also records the source's current version.

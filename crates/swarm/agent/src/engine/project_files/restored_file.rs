@@ -33,7 +33,10 @@ pub(super) enum Content {
 pub(super) struct RestoredFile {
     pub path: PathBuf,
     source: PathBuf,
+    /// Of the release's version.
     pub digest: String,
+    /// Of the content that was restored instead, because containers had written it before the edit.
+    pub written_digest: Option<String>,
     /// That of the task that needed it. Tasks of the failed deployment may start later, and must not move it back.
     pub deployed_at: Time,
 }
@@ -52,6 +55,7 @@ impl RestoredFile {
         record: &Path,
         source: &Path,
         old: &Entry,
+        content: Vec<u8>,
         edit: &Entry,
         deployed_at: Time,
     ) -> Result<Option<Self>> {
@@ -65,11 +69,17 @@ impl RestoredFile {
             fs::rename(&path, &source)?;
             return sync_parent(&source).map(|()| None);
         }
-        write(&path, old, edit, true)?;
+        let restored = Entry {
+            mode: old.mode,
+            data: content,
+            ..Entry::default()
+        };
+        write(&path, &restored, edit, true)?;
         let own = Self {
             path,
             source,
             digest: digest_of(&old.data),
+            written_digest: (restored.data != old.data).then(|| digest_of(&restored.data)),
             deployed_at,
         };
         skep_files::replace(record, &serde_json::to_vec(&own)?, 0o600, Durability::Full)?;
@@ -86,7 +96,8 @@ impl RestoredFile {
     /// It can be repeated after a crash at any step.
     pub(super) fn move_back(&self, record: &Path) -> Result<Content> {
         let edit = read(&self.source)?.ok_or(ErrorKind::NotFound)?;
-        let is_old = |content: &[u8]| digest_of(content) == self.digest;
+        let old = self.written_digest.as_ref().unwrap_or(&self.digest);
+        let is_old = |content: &[u8]| digest_of(content) == *old;
         let save_edit = || link(&self.source, &self.source, EDITED).map(Content::Conflict);
         let content = match read_text(&self.path) {
             // Too large to be read, or no regular file.

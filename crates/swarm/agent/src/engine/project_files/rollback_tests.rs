@@ -39,6 +39,7 @@ impl Node {
     fn start(&self, task: &str, version: &str, on_stop: &str) -> Outcome {
         let order = [
             "good",
+            "restart",
             "bad",
             "late",
             "rollback",
@@ -190,7 +191,7 @@ fn a_write_after_the_edit_was_read_is_not_rolled_back() {
     let (file, record) = (node.path("file"), node.path("record"));
     let edit = super::copier::read(&file).unwrap().unwrap();
     node.sh("printf + >>bad");
-    let restored = RestoredFile::create(&record, &file, &Entry::default(), &edit, (0, 0));
+    let restored = RestoredFile::create(&record, &file, &edit, Vec::new(), &edit, (0, 0));
     assert!(restored.unwrap().is_none());
     node.sh("printf + >>bad");
     assert_eq!(node.read("file"), "bad++");
@@ -234,4 +235,29 @@ fn every_task_reports_a_conflict_and_its_rollback_is_complete() {
         Outcome::Copied(Vec::new())
     );
     assert_eq!(node.read("rollback2"), "good+");
+}
+
+#[test]
+fn rollbacks_keep_what_a_container_has_written_before_the_edit() {
+    let node = Node(TempDir::new().unwrap(), TempDir::new().unwrap());
+    node.deploy("good", "");
+    node.start("restart", "good", "printf + >>good");
+    for (edit, rollback) in [("bad", "rollback"), ("again", "rollback2")] {
+        assert_eq!(node.deploy(edit, ""), Outcome::Copied(Vec::new()));
+        node.start(rollback, "good", "");
+        assert_eq!([rollback, "file"].map(|it| node.read(it)), ["good+", edit]);
+    }
+}
+
+#[test]
+fn a_bad_merge_after_a_conflict_is_rolled_back() {
+    let node = after_bad_deployment("");
+    node.start("rollback", "good", "");
+    node.deploy("again", "printf + >>rollback");
+    node.deploy("fixed", "");
+    node.start("rollback2", "good", "");
+    assert_eq!(
+        ["rollback2", "file"].map(|it| node.read(it)),
+        ["good+", "fixed"]
+    );
 }

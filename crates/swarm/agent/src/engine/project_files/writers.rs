@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::io::Read as _;
 use std::os::fd::{AsFd as _, AsRawFd as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
@@ -24,6 +25,8 @@ use super::copier::read_text;
 
 /// Twice the releases that a stack keeps.
 const MAX_VERSIONS: usize = 20;
+/// A larger file is hardly configuration.
+const MAX_SNAPSHOT_BYTES: usize = 256 << 10;
 /// The kernel merges the events of a busy file meanwhile.
 const READ_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -33,6 +36,7 @@ static EVENTS: LazyLock<Option<Fanotify>> = LazyLock::new(|| {
 static FILES: Mutex<Files> = Mutex::new(Files {
     by_path: BTreeMap::new(),
     by_inode: BTreeMap::new(),
+    batch: 0,
 });
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -41,7 +45,9 @@ pub(super) enum Writer {
     Nobody,
     Container,
     Host,
-    /// Or both.
+    /// No container has written since the first edit. See [`before_edit`].
+    ContainerThenHost,
+    /// Or a container after an edit.
     Unknown,
 }
 
@@ -49,6 +55,8 @@ struct Files {
     by_path: BTreeMap<PathBuf, History>,
     /// Also has replaced files, which old tasks may still write to.
     by_inode: BTreeMap<(u64, u64), PathBuf>,
+    /// Counts how often the queue of events was emptied.
+    batch: u64,
 }
 
 #[derive(Default)]
@@ -59,6 +67,9 @@ struct History {
     since_start: Writer,
     /// The digests that it had, the oldest first, and who has written since.
     versions: Vec<(String, Writer)>,
+    /// The content after the last write of a container.
+    snapshot: Option<Vec<u8>>,
+    snapshot_batch: Option<u64>,
 }
 
 impl History {
@@ -76,8 +87,13 @@ impl History {
             .map(|it| &mut it.1)
             .chain([&mut self.since_start])
         {
-            let is_only_one = *known == Writer::Nobody || *known == writer;
-            *known = if is_only_one { writer } else { Writer::Unknown };
+            *known = match (*known, writer) {
+                (Writer::Container | Writer::ContainerThenHost, Writer::Host) => {
+                    Writer::ContainerThenHost
+                }
+                (before, _) if before == Writer::Nobody || before == writer => writer,
+                _ => Writer::Unknown,
+            };
         }
     }
 }
@@ -87,7 +103,10 @@ impl Files {
         // A busy writer refills the queue. This many reads empty one that was full.
         for _ in 0..100 {
             match events.read_events() {
-                Err(Errno::EAGAIN) => return,
+                Err(Errno::EAGAIN) => {
+                    self.batch += 1;
+                    return;
+                }
                 Ok(all) if all.iter().all(|it| self.add(it).is_some()) => {}
                 // Events were lost.
                 _ => {
@@ -117,14 +136,32 @@ impl Files {
             return Some(());
         }
         let is_source = Path::new(opened.to_string_lossy().trim_end_matches(" (deleted)")) == path;
-        history.add(match (is_source, history.is_ambiguous) {
+        let writer = match (is_source, history.is_ambiguous) {
             _ if event.pid().cast_unsigned() == std::process::id() => Writer::Host,
             (false, _) => Writer::Container,
             (true, false) => Writer::Host,
             (true, true) => Writer::Unknown,
-        });
+        };
+        history.add(writer);
+        if writer == Writer::Container {
+            (history.snapshot, history.snapshot_batch) =
+                (snapshot(link.as_ref()), Some(self.batch));
+        } else if history.snapshot_batch == Some(self.batch) {
+            // It may have been read after this edit.
+            history.snapshot = None;
+        }
         Some(())
     }
+}
+
+/// An empty file may have been truncated by an editor.
+fn snapshot(file: &Path) -> Option<Vec<u8>> {
+    let mut content = Vec::new();
+    let mut start = fs::File::open(file)
+        .ok()?
+        .take(MAX_SNAPSHOT_BYTES as u64 + 1);
+    let size = start.read_to_end(&mut content).ok()?;
+    (1..=MAX_SNAPSHOT_BYTES).contains(&size).then_some(content)
 }
 
 fn open() -> std::io::Result<Fanotify> {
@@ -192,12 +229,26 @@ pub(super) fn watch(source: &Path, target: &Path, old: &[u8]) -> Option<Writer> 
 pub(super) fn note_writer(source: &Path, digest: String, writer: Writer) {
     if let Ok(path) = source.canonicalize()
         && let Some(mut files) = FILES.try_lock_for(super::COPY_TIMEOUT)
-        && let Some(History { versions, .. }) = files.by_path.get_mut(&path)
+        && let Some(History {
+            versions,
+            snapshot: last,
+            ..
+        }) = files.by_path.get_mut(&path)
         && versions
             .last()
             .is_some_and(|it| it.0 != digest && it.1 == Writer::Nobody)
     {
         versions.retain(|it| it.0 != digest);
         versions.insert(versions.len() - 1, (digest, writer));
+        if writer == Writer::Container {
+            *last = snapshot(&path);
+        }
     }
+}
+
+/// What the containers had written before the user edited the file.
+pub(super) fn before_edit(source: &Path) -> Option<Vec<u8>> {
+    let path = source.canonicalize().ok()?;
+    let files = FILES.try_lock_for(super::COPY_TIMEOUT)?;
+    files.by_path.get(&path)?.snapshot.clone()
 }
