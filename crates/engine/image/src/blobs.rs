@@ -5,10 +5,10 @@ use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use sha2::{Digest, Sha256};
 use skep_files::ignore_not_found;
 
 use super::ImageError;
+use crate::sha256::Sha256;
 
 /// The age after which a partial download is removed.
 const ABANDONED_AFTER: Duration = Duration::from_secs(24 * 3600);
@@ -151,7 +151,7 @@ impl Blobs {
         Ok(BlobWriter {
             blobs: self,
             file,
-            hash: Sha256::new(),
+            hash: Sha256::default(),
             size_bytes: 0,
         })
     }
@@ -259,7 +259,7 @@ impl<R: Read> HashingReader<R> {
     pub fn new(inner: R) -> Self {
         Self {
             inner,
-            hash: Sha256::new(),
+            hash: Sha256::default(),
             size_bytes: 0,
         }
     }

@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
-use sha2::{Digest, Sha256};
 use tokio::sync::OwnedMutexGuard;
 
 use super::blobs::digest_of;
@@ -18,6 +17,7 @@ use super::store::Images;
 use super::{Image, ImageError};
 use crate::archive::Writer;
 use crate::pipe::Pipe;
+use crate::sha256::Sha256;
 
 /// What is known of a layer once its archive was gone through.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -4,9 +4,7 @@ use std::io::{self, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use digest_io::IoWrapper;
 use oci_spec::image::Descriptor;
-use sha2::{Digest as _, Sha256};
 use skep_files::ignore_not_found;
 use tokio::fs::File;
 use tokio::io::{AsyncSeekExt as _, AsyncWriteExt as _};
@@ -20,6 +18,7 @@ use super::registry::{Layer, RetryBudget, next_part_within};
 use super::store::Images;
 use super::swarm::{LayerSource, Source};
 use super::{ImageError, Progress};
+use crate::sha256::Sha256;
 
 /// What is written at a time, unless it takes longer than [`GATHER_TIME`] to come.
 const GATHER_BYTES: usize = 256 << 10;
@@ -199,7 +198,7 @@ impl<'a> Download<'a> {
     }
 
     fn restart_download(&mut self) -> Result<(), ImageError> {
-        (self.hash, self.done) = (Sha256::new(), 0);
+        (self.hash, self.done) = (Sha256::default(), 0);
         self.arrival.restart(readable(self.path)?);
         Ok(())
     }
@@ -320,13 +319,13 @@ fn broken(source: io::Error) -> ImageError {
 
 async fn hash_of_file(path: PathBuf) -> Result<(Sha256, u64), ImageError> {
     let work = move || {
-        let mut hash = IoWrapper(Sha256::new());
+        let mut hash = Sha256::default();
         match std::fs::File::open(&path) {
             Ok(mut file) => {
                 let done = io::copy(&mut file, &mut hash).map_err(ImageError::io("read", path))?;
-                Ok((hash.0, done))
+                Ok((hash, done))
             }
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok((hash.0, 0)),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok((hash, 0)),
             Err(error) => Err(ImageError::io("open", path)(error)),
         }
     };

@@ -63,6 +63,7 @@ mod remove;
 mod repositories;
 mod save;
 mod served;
+mod sha256;
 mod staged_archive;
 mod steps;
 mod store;

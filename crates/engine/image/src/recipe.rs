@@ -19,7 +19,8 @@ use base64::engine::general_purpose::STANDARD;
 use flate2::read::MultiGzDecoder;
 use rustix::fs::{Mode, OFlags, ResolveFlags};
 use serde::Deserialize;
-use sha2::{Digest, Sha256};
+
+use crate::sha256::Sha256;
 
 /// Headers of one file, with all its extended attributes in base64, are not longer.
 const MAX_LINE_BYTES: u64 = 64 << 20;
@@ -79,7 +80,7 @@ impl Recipe {
     /// Writes the archive of the files in `dir`. If it has another digest in the end, that is an error.
     pub fn write(&self, dir: &Path, diff_id: &str, mut to: impl Write) -> io::Result<()> {
         let dir = File::open(dir)?;
-        let mut hash = Sha256::new();
+        let mut hash = Sha256::default();
         let mut buffer = vec![0; 128 << 10];
         let mut bytes = Vec::new();
         self.each_part(|part| {

@@ -11,9 +11,7 @@ use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use bytes::Bytes;
-use digest_io::IoWrapper;
 use futures::{Stream, StreamExt as _};
-use sha2::{Digest as _, Sha256};
 use skep_objects::ids::new_hex_id;
 use skep_objects::reference::is_hex_id;
 use tokio::io::AsyncWriteExt as _;
@@ -21,6 +19,7 @@ use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use super::ImageError;
 use super::store::Images;
+use crate::sha256::Sha256;
 
 /// A client that sends nothing for so long is taken for gone.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -236,10 +235,9 @@ async fn receive<E: std::fmt::Display>(
 /// Reads a file that was begun before this daemon, or whose writing failed.
 async fn read_state(path: PathBuf) -> Result<UploadState, ImageError> {
     let read = move || {
-        let mut hash = IoWrapper(Sha256::new());
+        let mut hash = Sha256::default();
         let mut file = File::open(&path).map_err(ImageError::io("open", &path))?;
         let bytes = io::copy(&mut file, &mut hash).map_err(ImageError::io("read", path))?;
-        let hash = hash.0;
         Ok(UploadState { hash, bytes })
     };
     let read = tokio::task::spawn_blocking(read).await;

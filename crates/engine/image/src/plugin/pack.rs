@@ -7,12 +7,12 @@ use std::path::Path;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use serde_json::json;
-use sha2::{Digest as _, Sha256};
 
 use super::{PLUGIN_ROOT, PluginBlobs, PluginImage, sync};
 use crate::ImageError;
 use crate::archive::Writer;
 use crate::manifest::{MANIFEST_TYPES, PLUGIN_CONFIG_TYPE};
+use crate::sha256::Sha256;
 
 /// Registries know plugins in Docker's form alone.
 const LAYER_TYPE: &str = "application/vnd.docker.image.rootfs.diff.tar.gzip";
@@ -28,7 +28,7 @@ impl<W: Write> HashingWriter<W> {
     fn new(to: W) -> Self {
         Self {
             to,
-            hash: Sha256::new(),
+            hash: Sha256::default(),
             size_bytes: 0,
         }
     }

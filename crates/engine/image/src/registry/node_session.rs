@@ -8,7 +8,6 @@ use std::time::Duration;
 use http::{Method, StatusCode, header};
 use reqwest::RequestBuilder;
 use rustls::ClientConfig;
-use sha2::{Digest as _, Sha256};
 use skep_objects::reference::{Reference, is_digest};
 
 use super::documents::{DIGEST_HEADER, Layer, named};
@@ -17,6 +16,7 @@ use super::web::{Answer, WebClient};
 use crate::ImageError;
 use crate::blobs::{digest_of, verify};
 use crate::manifest::{INDEX_TYPES, MANIFEST_TYPES};
+use crate::sha256::Sha256;
 
 /// How long a node may take for a document, which may be on its way to it.
 const DOCUMENT_TIMEOUT: Duration = Duration::from_secs(15);
@@ -28,7 +28,7 @@ pub const PROOF_HEADER: &str = "skep-manifest-proof";
 
 /// The value of that header. It is useless to others who see it, since nodes are identified by their certificates.
 pub(crate) fn proof_of(node: &str, manifest: &[u8]) -> String {
-    let mut hash = Sha256::new();
+    let mut hash = Sha256::default();
     hash.update(node);
     hash.update([0]);
     hash.update(manifest);
