@@ -14,7 +14,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context as _, Result, bail};
 use serde_json::Value;
-use skep_testkit::Host;
+use skep_testkit::{Host, Registry, images};
 
 pub use disk::Disk;
 pub use machine::{anonymous_mb, await_rest, cpu_ms, daemons, pss_mb, shims};
@@ -45,6 +45,17 @@ pub fn peer_is_missing() -> Option<&'static str> {
         Ok(_) => None,
         Err(_) => Some("not installed (Debian: docker.io)"),
     }
+}
+
+/// Pushes a BusyBox image; returns its name by digest.
+pub fn publish(host: &Host, registry: &Registry) -> Result<String> {
+    let name = format!("{}/bench:1", registry.name);
+    host.docker_with_input(&["import", "-", &name], &images::busybox()?)
+        .ok();
+    host.docker(&["push", "-q", &name]).ok();
+    let image = ask(host, "GET", &format!("/images/{name}/json"), None)?;
+    let digest = image["RepoDigests"][0].as_str();
+    Ok(digest.context("the pushed image has no digest")?.to_owned())
 }
 
 /// Asks the API; a refusal is an error.

@@ -9,7 +9,7 @@ use std::time::Instant;
 use anyhow::{Context as _, Result};
 use serde_json::{Value, json};
 use skep_bench::{Disk, Figures, Times, Unit, ask, await_rest, cpu_ms, daemons, pss_mb, shims};
-use skep_testkit::{Cluster, ClusterBuilder, Host, Registry, TestCluster as _, eventually, images};
+use skep_testkit::{Cluster, ClusterBuilder, Host, Registry, TestCluster as _, eventually};
 use tasks::{await_running, node_of, running};
 
 /// How many replicas a service has, and how often it is started on either side.
@@ -118,17 +118,6 @@ fn measure(
     Ok(figures)
 }
 
-/// Pushes the image; returns its name by digest.
-fn publish(host: &Host, registry: &Registry) -> Result<String> {
-    let name = format!("{}/bench:1", registry.name);
-    host.docker_with_input(&["import", "-", &name], &images::busybox()?)
-        .ok();
-    host.docker(&["push", "-q", &name]).ok();
-    let image = ask(host, "GET", &format!("/images/{name}/json"), None)?;
-    let digest = image["RepoDigests"][0].as_str();
-    Ok(digest.context("the pushed image has no digest")?.to_owned())
-}
-
 struct Bench {
     cluster: Cluster,
     image: String,
@@ -140,7 +129,7 @@ impl Bench {
     fn on(cluster: Cluster) -> Result<Self> {
         let (client, address) = cluster.make_client()?;
         let registry = Registry::start(&client, &address.to_string(), cluster.dir())?;
-        let image = publish(&cluster.hosts[0], &registry)?;
+        let image = skep_bench::publish(&cluster.hosts[0], &registry)?;
         let bench = Self {
             cluster,
             image,

@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use serde_json::json;
 use skep_bench::{Disk, Figures, Times, Unit, anonymous_mb, ask, await_rest, daemons, pss_mb};
-use skep_testkit::{Cluster, Host, Lab, LabSpec, eventually, images, tool};
+use skep_testkit::{Cluster, Host, Lab, LabSpec, Registry, eventually, images, tool};
 
 use crate::nomad::Nomad;
 
@@ -28,11 +28,13 @@ fn main() -> Result<()> {
     let (rounds, rest) = if quick { (1, 1) } else { (5, 30) };
     let rest = Duration::from_secs(rest);
     let _disk = Disk::mount()?;
-    let cluster = Cluster::managers(1).start(skep_bench::program()?)?;
+    let cluster = Cluster::managers(1)
+        .daemon_flag("--insecure-registry=198.18.0.0/24")
+        .start(skep_bench::program()?)?;
     let lab = Lab::new(&LabSpec::new(skep_bench::program()?, 1))?;
     let (ours, theirs) = (&cluster.hosts[0], &lab.hosts[0]);
     run(theirs.inside("ip").args(["link", "delete", "eth0"]))?;
-    beside_nomad(ours, theirs, rounds, rest)?;
+    beside_nomad(&cluster, theirs, rounds, rest)?;
     beside_podman(ours, theirs, rounds * 10)
 }
 
@@ -43,21 +45,23 @@ fn run(command: &mut Command) -> Result<Vec<u8>> {
     Ok(output.stdout)
 }
 
-fn beside_nomad(ours: &Host, theirs: &Host, rounds: usize, rest: Duration) -> Result<()> {
-    let nomad = Nomad::start(theirs)?;
+fn beside_nomad(cluster: &Cluster, theirs: &Host, rounds: usize, rest: Duration) -> Result<()> {
+    let (ours, nomad) = (&cluster.hosts[0], Nomad::start(theirs)?);
     std::thread::sleep(rest);
     let mut figures = [Figures::of("skep"), Figures::of("Nomad")];
     for (figures, pids) in figures.iter_mut().zip([daemons(ours), vec![nomad.pid()]]) {
         figures.add("idle manager (PSS)", pss_mb(&pids), Unit::Mb);
         figures.add("  of which anonymous", anonymous_mb(&pids), Unit::Mb);
     }
-    let image = images::busybox()?;
-    ours.docker_with_input(&["import", "-", "box"], &image).ok();
+    // A name without a registry would measure the timeout of Docker Hub, which these hosts cannot reach.
+    let (client, address) = cluster.make_client()?;
+    let registry = Registry::start(&client, &address.to_string(), cluster.dir())?;
+    let image = skep_bench::publish(ours, &registry)?;
     let mut times = [Times::default(), Times::default()];
     for round in 0..rounds {
         let name = format!("round{round}");
         await_rest();
-        times[0].time(|| start_service(ours, &name))?;
+        times[0].time(|| start_service(ours, &name, &image))?;
         ask(ours, "DELETE", &format!("/services/{name}"), None)?;
         await_rest();
         times[1].time(|| nomad.start_job(&name, TASKS))?;
@@ -71,8 +75,8 @@ fn beside_nomad(ours: &Host, theirs: &Host, rounds: usize, rest: Duration) -> Re
     Ok(())
 }
 
-fn start_service(host: &Host, name: &str) -> Result<()> {
-    let container = json!({"Image": "box", "Command": ["sleep", "1000"], "StopGracePeriod": 0});
+fn start_service(host: &Host, name: &str, image: &str) -> Result<()> {
+    let container = json!({"Image": image, "Command": ["sleep", "1000"], "StopGracePeriod": 0});
     let spec = json!({
         "Name": name,
         "TaskTemplate": {"ContainerSpec": container},
@@ -100,7 +104,10 @@ fn beside_podman(ours: &Host, theirs: &Host, rounds: usize) -> Result<()> {
         podman
     };
     let (image, policy) = (dir.join("image.tar"), dir.join("policy.json"));
-    std::fs::write(&image, images::busybox()?)?;
+    let archive = images::busybox()?;
+    ours.docker_with_input(&["import", "-", "box"], &archive)
+        .ok();
+    std::fs::write(&image, archive)?;
     std::fs::write(
         &policy,
         r#"{"default": [{"type": "insecureAcceptAnything"}]}"#,
