@@ -303,3 +303,37 @@ fn the_doctor_reports_files_that_could_not_be_restored_after_a_hook() {
         is_named.then_some(()).ok_or(report)
     });
 }
+
+#[test]
+fn writes_of_a_container_survive_a_replacing_editor_and_a_deployment_by_docker() {
+    let cluster = Cluster::standard()
+        .start(env!("CARGO_BIN_EXE_skep"))
+        .unwrap();
+    database::import(&cluster).unwrap();
+    let (manager, host) = (&cluster.hosts[0], &cluster.hosts[1]);
+    let original = cluster.dir().join("project/conf/app");
+    let deploy = |content| deploy_with_conf(&cluster, "./conf/app:/conf/app", ON_HOST2, content);
+    deploy("old").ok();
+    fs::remove_file(&original).unwrap();
+    fs::write(&original, "new").unwrap();
+    in_app(host, "printf + >>/conf/app").ok();
+    let output = deploy("new");
+    assert!(output.stderr.contains("app.replaced-1"), "{output:?}");
+    output.ok();
+    let saved = original.with_extension("replaced-1");
+    assert_eq!(fs::read_to_string(saved).unwrap(), "old+");
+
+    skep(manager, "stack rollback shop");
+    in_app(host, "printf + >>/conf/app").ok();
+    let file = cluster.dir().join("project/compose.yml");
+    docker(manager, &format!("stack deploy -c {} shop", file.display()));
+    eventually("the new task reports the saved edit", || {
+        let errors = docker(
+            manager,
+            "service ps --no-trunc --format {{.Error}} shop_app",
+        );
+        errors.contains("app.edited-").then_some(()).ok_or(errors)
+    });
+    assert_eq!(mounted_conf(host), "old++");
+    assert_eq!(fs::read_to_string(&original).unwrap(), "old++");
+}

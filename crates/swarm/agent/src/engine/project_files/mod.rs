@@ -2,10 +2,13 @@
 //!
 //! What no service writes to, and the node does not have, goes to a directory of the task instead. Then a hook, an update or
 //! another stack cannot change the files of running tasks. After a rollback, it goes there even if the node has the path.
-//! A writable text file that no container has written to since its edit is rolled back by `restored_file`.
+//! The edits of a writable text file are rolled back by `restored_file`.
 
 mod copier;
+mod history;
+mod merge;
 mod project_mount;
+mod replaced_file;
 mod restored_file;
 mod users;
 mod versions;
@@ -47,31 +50,43 @@ pub(super) async fn copy(
     scope: Scope,
 ) -> Result<Option<String>, TaskError> {
     let data_root = &host.engine.config().data_root;
-    let (mut missed, mut restored) = (Vec::new(), Vec::new());
-    for (mount, reference) in mounts(task) {
-        let secret = dependencies.secret(&task.id, &reference.secret_id);
+    let (mut missed, mut restored, mut replaced) = (Vec::new(), Vec::new(), Vec::new());
+    for (mount, reference) in bind_mounts(task) {
+        let record = data_root
+            .join("restored-files")
+            .join(file_name(&mount.source));
+        if reference.is_none() && (scope == Scope::Missing || !record.exists()) {
+            continue;
+        }
+        let secret = reference.map(|it| {
+            let secret = dependencies.secret(&task.id, &it.secret_id);
+            secret
+                .filter(|it| it.spec.is_some())
+                .ok_or_else(|| missing("secret", &it.secret_name))
+        });
+        let (secret, flags) = (secret.transpose()?, reference.map_or(0, flags));
         let is_rollback = secret
             .as_ref()
             .is_some_and(|it| host.file_versions.is_rollback(it))
-            || flags(reference) & RESTORED != 0;
-        let secret = secret
-            .and_then(|it| it.spec.clone())
-            .ok_or_else(|| missing("secret", &reference.secret_name))?;
+            || flags & RESTORED != 0;
         let files = ProjectMount {
             source: mount.source.clone().into(),
             target: mount.target.clone().into(),
             private: private_path(host, &task.id, &mount.target),
-            record: data_root
-                .join("restored-files")
-                .join(file_name(&mount.source)),
+            record,
             markers: data_root.join("project-files"),
             is_writable: !mount.readonly,
-            is_shared: !mount.readonly || flags(reference) & WRITABLE != 0,
+            is_shared: !mount.readonly || flags & WRITABLE != 0,
             is_rollback,
             deployed_at: host.file_versions.deployed_at(task),
         };
-        let copying =
-            tokio::task::spawn_blocking(move || files.copy(&Entry::unpack(&secret.data)?, scope));
+        let copying = tokio::task::spawn_blocking(move || {
+            let outcome = match secret.as_ref().and_then(|it| it.spec.as_ref()) {
+                Some(secret) => files.copy(&Entry::unpack(&secret.data)?, scope)?,
+                None => files.end_rollback()?,
+            };
+            Ok((outcome, replaced_file::saved(&files.source)))
+        });
         let outcome = match tokio::time::timeout(COPY_TIMEOUT, copying).await {
             Ok(joined) => joined.map_err(std::io::Error::other).and_then(|it| it),
             Err(elapsed) => Err(elapsed.into()),
@@ -80,7 +95,9 @@ pub(super) async fn copy(
             TaskError::Fatal(format!("copy project files to {}: {error}", mount.source))
         };
         let mut kept = Vec::new();
-        match outcome.map_err(failed)? {
+        let (outcome, saved) = outcome.map_err(failed)?;
+        replaced.extend(saved.iter().map(|it| it.display().to_string()));
+        match outcome {
             Outcome::Copied(paths) => kept = paths,
             Outcome::Restored(path) => {
                 restored.push((mount.source.as_str(), path.display().to_string()))
@@ -100,22 +117,26 @@ pub(super) async fn copy(
             missed.push(path.display().to_string());
         }
     }
-    Ok(warning(host, &missed, &restored))
+    Ok(warning(host, &missed, &restored, &replaced))
 }
 
 /// The bind mounts that have project files.
-fn mounts(task: &Task) -> impl Iterator<Item = (&Mount, &SecretReference)> {
+fn mounts(task: &Task) -> impl Iterator<Item = &Mount> {
+    bind_mounts(task).filter_map(|(mount, files)| files.and(Some(mount)))
+}
+
+fn bind_mounts(task: &Task) -> impl Iterator<Item = (&Mount, Option<&SecretReference>)> {
     container_spec(task).into_iter().flat_map(|spec| {
         let binds = spec
             .mounts
             .iter()
             .filter(|it| it.r#type() == mount::Type::Bind);
-        binds.filter_map(|mount| {
+        binds.map(|mount| {
             let target = Some(mount.target.as_str());
-            Some((
+            (
                 mount,
-                spec.secrets.iter().find(|it| mount_target(it) == target)?,
-            ))
+                spec.secrets.iter().find(|it| mount_target(it) == target),
+            )
         })
     })
 }
@@ -123,25 +144,39 @@ fn mounts(task: &Task) -> impl Iterator<Item = (&Mount, &SecretReference)> {
 /// Takes over a task that has run since before this daemon started.
 pub(super) fn inherit(host: &Host, task: &Arc<Task>) {
     host.file_users.note(task);
-    for (mount, _) in mounts(task).filter(|it| !it.0.readonly) {
+    for mount in mounts(task).filter(|it| !it.readonly) {
         let Mount { source, target, .. } = mount.clone();
         tokio::task::spawn_blocking(move || writers::watch(source.as_ref(), target.as_ref(), &[]));
     }
 }
 
-fn warning(host: &Host, missed: &[String], restored: &[(&str, String)]) -> Option<String> {
+fn warning(
+    host: &Host,
+    missed: &[String],
+    restored: &[(&str, String)],
+    replaced: &[String],
+) -> Option<String> {
     let node = || host.engine.describe_host().hostname;
+    let mut parts = Vec::new();
     if !missed.is_empty() {
         let paths = list(missed.iter().map(String::as_str));
-        return Some(format!(
+        parts.push(format!(
             "{NOT_COPIED}, because {} has its own data there: {paths}",
             node()
         ));
+    } else if !restored.is_empty() {
+        parts.push(format!(
+            "until the next deployment, the task has the old version of {} instead of the edited one on {}, and writes to {}",
+            list(restored.iter().map(|it| it.0)), node(), list(restored.iter().map(|it| it.1.as_str()))
+        ));
     }
-    (!restored.is_empty()).then(|| format!(
-        "until the next deployment, the task has the old version of {} instead of the edited one on {}, and writes to {}",
-        list(restored.iter().map(|it| it.0)), node(), list(restored.iter().map(|it| it.1.as_str()))
-    ))
+    if !replaced.is_empty() {
+        parts.push(format!(
+            "a container has written to a file after your edit replaced it: merge {} on {}, and delete it",
+            list(replaced.iter().map(String::as_str)), node()
+        ));
+    }
+    (!parts.is_empty()).then(|| parts.join("; "))
 }
 
 /// Adds the task's warning to its exit code, if it may have failed because it lacks the project's files.

@@ -9,9 +9,10 @@ use parking_lot::Mutex;
 use skep_objects::project_files::Entry;
 
 use super::copier::{Copier, read, read_text};
+use super::history::Writer;
 use super::restored_file::{Content, RestoredFile, saved_edit};
 use super::versions::Time;
-use super::writers::{Writer, before_edit, note_writer, watch};
+use super::writers::{note_moved_back, watch, with_history};
 use super::{COPY_TIMEOUT, Scope};
 
 /// The mounts of different tasks may overlap.
@@ -63,15 +64,13 @@ impl ProjectMount {
             }
             return Ok(Outcome::Copied(Vec::new()));
         }
-        if self.source.is_file()
-            && let Some(outcome) = self.update_restored(entry)?
-        {
+        if let Some(outcome) = self.update_restored(entry)? {
             return Ok(outcome);
         }
         let kept = Copier::run(&self.markers, &self.source, entry, self.is_writable)?;
         let kept = match self.writer_since(entry).filter(|_| self.is_rollback) {
             Some(Writer::Container) => Vec::new(),
-            Some(Writer::Host | Writer::ContainerThenHost | Writer::Unknown) => {
+            Some(Writer::Host | Writer::Mixed) => {
                 vec![self.source.clone()]
             }
             Some(Writer::Nobody) | None => kept,
@@ -80,8 +79,20 @@ impl ProjectMount {
         Ok(saved.map_or(Outcome::Copied(kept), Outcome::EditSaved))
     }
 
+    /// For a mount without project files, such as Docker's CLI deploys: it must not miss what was written to a restored file.
+    pub(super) fn end_rollback(&self) -> Result<Outcome> {
+        let _turn = COPYING
+            .try_lock_for(COPY_TIMEOUT)
+            .ok_or(ErrorKind::TimedOut)?;
+        let outcome = self.update_restored(&Entry::default())?;
+        Ok(outcome.unwrap_or(Outcome::Copied(Vec::new())))
+    }
+
     /// Creates the restored file, or moves it back. `None` if the source is to be updated as usual.
     fn update_restored(&self, entry: &Entry) -> Result<Option<Outcome>> {
+        if !self.source.is_file() {
+            return Ok(None);
+        }
         let has_link = self.private.is_symlink();
         let mut restored = RestoredFile::load(&self.record)?;
         let is_obsolete = |it: &mut RestoredFile| {
@@ -90,12 +101,7 @@ impl ProjectMount {
         if let Some(file) = restored.take_if(is_obsolete) {
             let content = file.move_back(&self.record)?;
             self.writer_since(entry);
-            let writer = match content {
-                Content::Edit if file.written_digest.is_some() => Writer::ContainerThenHost,
-                Content::Edit => Writer::Host,
-                Content::Data | Content::Conflict(_) => Writer::Container,
-            };
-            note_writer(&self.source, file.digest, writer);
+            note_moved_back(&self.source, file, &content);
             if let Content::Conflict(saved) = content {
                 Copier::forget_version(&self.markers, &self.source);
                 return Ok(Some(Outcome::EditSaved(saved)));
@@ -107,7 +113,7 @@ impl ProjectMount {
         if restored.is_none()
             && self.is_rollback
             && let Some(edit) = read(&self.source.canonicalize()?)?
-            && let Some(content) = self.without_edit(entry)
+            && let Some(content) = self.without_edits(entry, &edit)
         {
             create_parent(&self.record)?;
             restored = RestoredFile::create(
@@ -130,13 +136,11 @@ impl ProjectMount {
                 .is_some_and(|it| !Copier::has_written(&self.markers, &self.source, &it))
     }
 
-    /// The source's content without the edits since `version`, if that lacks no write of a container.
-    fn without_edit(&self, version: &Entry) -> Option<Vec<u8>> {
-        match self.writer_since(version)? {
-            Writer::Host => Some(version.data.clone()),
-            Writer::ContainerThenHost => before_edit(&self.source),
-            Writer::Nobody | Writer::Container | Writer::Unknown => None,
-        }
+    fn without_edits(&self, version: &Entry, now: &Entry) -> Option<Vec<u8>> {
+        self.writer_since(version)?;
+        with_history(&self.source, |it| {
+            it.without_edits(&version.data, &now.data)
+        })
     }
 
     /// Also records the source's current version.

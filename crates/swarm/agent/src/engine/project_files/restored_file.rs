@@ -21,7 +21,8 @@ const EDITED: &str = "edited";
 
 /// What the project's file has after it was moved back.
 pub(super) enum Content {
-    Edit,
+    /// With the restored content, unless an attempt before a crash has overwritten it.
+    Edit { replaced: Option<Vec<u8>> },
     /// What a container has written. The user has undone the edit.
     Data,
     /// What a container has written. The edit is saved at this path.
@@ -35,7 +36,7 @@ pub(super) struct RestoredFile {
     source: PathBuf,
     /// Of the release's version.
     pub digest: String,
-    /// Of the content that was restored instead, because containers had written it before the edit.
+    /// Of the content that was restored instead, because containers had also written to the file.
     pub written_digest: Option<String>,
     /// That of the task that needed it. Tasks of the failed deployment may start later, and must not move it back.
     pub deployed_at: Time,
@@ -104,7 +105,9 @@ impl RestoredFile {
             _ if edit.mode == 0 || edit.is_symlink() => save_edit()?,
             Some(now) if now == edit.data || is_old(&now) => {
                 write(&self.path, &edit, &edit, true)?;
-                Content::Edit
+                Content::Edit {
+                    replaced: is_old(&now).then_some(now),
+                }
             }
             _ if is_old(&edit.data) => Content::Data,
             _ => save_edit()?,
@@ -118,14 +121,17 @@ impl RestoredFile {
 
 /// Where [`RestoredFile::move_back`] has saved this version, for another task or before a crash.
 pub(super) fn saved_edit(source: &Path, version: &Entry) -> Option<PathBuf> {
+    let mut all = saved_versions(source, EDITED)?.into_iter();
+    all.find(|it| read_text(it).as_ref() == Some(&version.data))
+}
+
+/// The files `SOURCE.LABEL-*`.
+pub(super) fn saved_versions(source: &Path, label: &str) -> Option<Vec<PathBuf>> {
     let source = source.canonicalize().ok().filter(|it| it.is_file())?;
-    let prefix = format!("{}.{EDITED}-", source.file_name()?.to_str()?);
-    fs::read_dir(source.parent()?)
-        .ok()?
-        .flatten()
-        .filter(|it| it.file_name().to_string_lossy().starts_with(&prefix))
-        .map(|it| it.path())
-        .find(|it| read_text(it).as_ref() == Some(&version.data))
+    let prefix = format!("{}.{label}-", source.file_name()?.to_str()?);
+    let all = fs::read_dir(source.parent()?).ok()?.flatten();
+    let saved = all.filter(|it| it.file_name().to_string_lossy().starts_with(&prefix));
+    Some(saved.map(|it| it.path()).collect())
 }
 
 /// Makes the hard link `BASE.LABEL-INODE`.
@@ -139,6 +145,6 @@ fn link(file: &Path, base: &Path, label: &str) -> Result<PathBuf> {
     Ok(path)
 }
 
-fn sync_parent(path: &Path) -> Result<()> {
+pub(super) fn sync_parent(path: &Path) -> Result<()> {
     File::open(path.parent().ok_or(ErrorKind::InvalidInput)?)?.sync_all()
 }

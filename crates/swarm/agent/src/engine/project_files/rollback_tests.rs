@@ -153,13 +153,68 @@ fn a_late_task_of_the_failed_deployment_does_not_undo_the_rollback() {
 }
 
 #[test]
-fn a_write_to_a_replaced_file_does_not_prevent_the_rollback() {
-    let node = after_bad_deployment("");
-    let on_stop = "exec 3>>bad; rm good bad; sed -i s/bad/worse/ file; printf + >&3";
+fn a_write_to_a_replaced_file_is_saved_and_survives_the_rollback() {
+    let node = Node(TempDir::new().unwrap(), TempDir::new().unwrap());
+    node.sh("echo good >file; chmod 640 file; echo other >file.replaced-1");
+    node.start("good", "good\n", "");
+    let on_stop = "exec 3>>good; rm good; sed -i s/good/bad/ file; echo 1 >&3; echo 2 >&3";
+    node.start("bad", "bad\n", on_stop);
     assert_eq!(
-        node.start("rollback", "good", on_stop),
+        node.start("rollback", "good\n", ""),
         Outcome::Restored(node.restored())
     );
+    assert_eq!(
+        ["rollback", "file.replaced-2", "file.replaced-1", "file"].map(|it| node.read(it)),
+        ["good\n1\n2\n", "good\n1\n2\n", "other\n", "bad\n"]
+    );
+    node.sh("test $(stat -c %a file.replaced-2) = 640");
+}
+
+#[test]
+fn a_replaced_file_that_is_written_back_unchanged_is_not_saved() {
+    let node = after_bad_deployment("");
+    let on_stop = "exec 3<>bad; rm good bad; sed -i s/bad/worse/ file; printf bad >&3";
+    node.start("late", "worse", on_stop);
+    node.sh("test \"$(echo file*)\" = file");
+}
+
+#[test]
+fn a_rollback_undoes_the_edits_between_the_writes_of_containers() {
+    let node = Node(TempDir::new().unwrap(), TempDir::new().unwrap());
+    node.sh("echo good >file");
+    node.start("good", "good\n", "");
+    for write in [
+        "echo bad >>file",
+        "echo 1 >>good",
+        "printf evil 1<>file",
+        "echo 2 >>good",
+    ] {
+        node.sh(write);
+        super::writers::watch(&node.path("file"), "/file".as_ref(), &[]);
+    }
+    node.start("rollback", "good\n", "echo 3 >>good");
+    assert_eq!(
+        ["rollback", "file"].map(|it| node.read(it)),
+        ["good\n1\n2\n3\n", "evil\nbad\n1\n2\n3\n"]
+    );
+}
+
+#[test]
+fn a_concurrent_write_of_a_container_is_never_undone_with_an_edit() {
+    for _ in 0..20 {
+        let node = Node(TempDir::new().unwrap(), TempDir::new().unwrap());
+        node.sh("echo good >file");
+        node.start("good", "good\n", "");
+        let writes = "echo row >>good & echo bad >>file; wait";
+        let outcome = node.start("rollback", "good\n", writes);
+        let mounted = node.read("rollback");
+        assert_eq!(mounted.matches("row").count(), 1, "{mounted}");
+        assert_eq!(
+            mounted.contains("bad"),
+            outcome == Outcome::Copied(vec![node.path("file")]),
+            "{mounted}"
+        );
+    }
 }
 
 #[test]

@@ -76,5 +76,5 @@ pub(in crate::engine) async fn restore_after(host: &Host, job: &Task, dependenci
 }
 
 fn sources(task: &Task) -> impl Iterator<Item = &String> {
-    mounts(task).map(|it| &it.0.source)
+    mounts(task).map(|it| &it.source)
 }

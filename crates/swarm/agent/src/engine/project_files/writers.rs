@@ -10,25 +10,29 @@ use std::os::fd::{AsFd as _, AsRawFd as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use nix::errno::Errno;
 use nix::fcntl::AT_FDCWD;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::fanotify::{EventFFlags, Fanotify, FanotifyEvent, InitFlags, MarkFlags, MaskFlags};
 use parking_lot::Mutex;
+use rustix::time::{ClockId, clock_gettime};
 use skep_image::digest_of;
 use skep_objects::project_files::MAX_BYTES;
 use tracing::warn;
 
 use super::copier::read_text;
+use super::history::{History, MAX_SNAPSHOT_BYTES, Writer};
+use super::replaced_file;
+use super::restored_file::{Content, RestoredFile};
 
-/// Twice the releases that a stack keeps.
-const MAX_VERSIONS: usize = 20;
-/// A larger file is hardly configuration.
-const MAX_SNAPSHOT_BYTES: usize = 256 << 10;
-/// The kernel merges the events of a busy file meanwhile.
-const READ_INTERVAL: Duration = Duration::from_secs(1);
+/// Events are read at once, as long as that takes 1 % of a core. During a pause, the kernel merges those of a busy file.
+const PAUSE_PER_CPU_TIME: u32 = 100;
+/// The period over which that share is measured.
+const BURST: Duration = Duration::from_secs(2);
+/// A write is visible before its event is queued.
+const MAX_EVENT_DELAY: Duration = Duration::from_secs(1);
 
 static EVENTS: LazyLock<Option<Fanotify>> = LazyLock::new(|| {
     open().inspect_err(|error| warn!(%error, "watching project files failed, so writable ones are not rolled back")).ok()
@@ -39,61 +43,62 @@ static FILES: Mutex<Files> = Mutex::new(Files {
     batch: 0,
 });
 
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum Writer {
-    #[default]
-    Nobody,
-    Container,
-    Host,
-    /// No container has written since the first edit. See [`before_edit`].
-    ContainerThenHost,
-    /// Or a container after an edit.
-    Unknown,
-}
-
 struct Files {
-    by_path: BTreeMap<PathBuf, History>,
+    by_path: BTreeMap<PathBuf, Source>,
     /// Also has replaced files, which old tasks may still write to.
-    by_inode: BTreeMap<(u64, u64), PathBuf>,
+    by_inode: BTreeMap<(u64, u64), Inode>,
     /// Counts how often the queue of events was emptied.
     batch: u64,
 }
 
 #[derive(Default)]
-struct History {
+struct Source {
     inode: (u64, u64),
     /// A container has the file at the same path as the node.
     is_ambiguous: bool,
-    since_start: Writer,
-    /// The digests that it had, the oldest first, and who has written since.
-    versions: Vec<(String, Writer)>,
-    /// The content after the last write of a container.
-    snapshot: Option<Vec<u8>>,
-    snapshot_batch: Option<u64>,
+    last_write: Option<Write>,
+    history: History,
 }
 
-impl History {
-    /// Some programs write their configuration back as it was.
-    fn is_unchanged(&self, file: &str) -> bool {
-        self.versions.last().is_some_and(|(digest, writer)| {
-            *writer == Writer::Nobody && fs::read(file).is_ok_and(|it| digest_of(&it) == *digest)
-        })
-    }
+struct Write {
+    writer: Writer,
+    batch: u64,
+    seen_at: Instant,
+    /// Of the content that was read after it.
+    digest: Option<String>,
+}
 
-    fn add(&mut self, writer: Writer) {
-        for known in self
-            .versions
-            .iter_mut()
-            .map(|it| &mut it.1)
-            .chain([&mut self.since_start])
+impl Write {
+    /// Whether that content may already have had the next write, of another writer.
+    fn may_include(&self, next: &Self) -> bool {
+        let is_late = self.digest == next.digest && self.seen_at.elapsed() < MAX_EVENT_DELAY;
+        self.writer != next.writer && (self.batch == next.batch || is_late)
+    }
+}
+
+struct Inode {
+    source: PathBuf,
+    /// Of the last content that was seen while it had its name.
+    digest: Option<String>,
+    saved_at: Option<PathBuf>,
+    has_failed: bool,
+}
+
+impl Inode {
+    /// Call it when a container has written to the deleted inode, which `file` reaches.
+    fn save(&mut self, file: &Path) {
+        if self.saved_at.is_none()
+            && self.source.exists()
+            && !has_digest(file, self.digest.as_deref())
         {
-            *known = match (*known, writer) {
-                (Writer::Container | Writer::ContainerThenHost, Writer::Host) => {
-                    Writer::ContainerThenHost
-                }
-                (before, _) if before == Writer::Nobody || before == writer => writer,
-                _ => Writer::Unknown,
-            };
+            self.saved_at = replaced_file::new_path(&self.source);
+            warn!(path = %self.source.display(), copy = ?self.saved_at, "a container writes to a project file that was replaced");
+        }
+        if let Some(to) = &self.saved_at
+            && let Err(error) = replaced_file::save(file, to)
+            && !std::mem::replace(&mut self.has_failed, true)
+        {
+            warn!(%error, path = %to.display(), "saving a replaced project file failed");
         }
     }
 }
@@ -113,45 +118,70 @@ impl Files {
                     return self
                         .by_path
                         .values_mut()
-                        .for_each(|it| it.add(Writer::Unknown));
+                        .for_each(|it| it.history.add_write(Writer::Mixed, None));
                 }
             }
         }
     }
 
     fn add(&mut self, event: &FanotifyEvent) -> Option<()> {
-        let link = format!("/proc/self/fd/{}", event.fd()?.as_raw_fd());
+        let link = PathBuf::from(format!("/proc/self/fd/{}", event.fd()?.as_raw_fd()));
         let (opened, meta) = (fs::read_link(&link).ok()?, fs::metadata(&link).ok()?);
         // Opening a file for writing changes nothing, unless that truncates it, which has no event of its own.
         if !event.mask().contains(MaskFlags::FAN_MODIFY) && meta.len() > 0 {
             return Some(());
         }
-        // An editor has replaced the file, so the project's does not have this write.
-        if meta.nlink() == 0 {
-            return Some(());
-        }
-        let path = self.by_inode.get(&(meta.dev(), meta.ino()))?;
-        let history = self.by_path.get_mut(path)?;
-        if meta.len() <= MAX_BYTES && history.is_unchanged(&link) {
-            return Some(());
-        }
-        let is_source = Path::new(opened.to_string_lossy().trim_end_matches(" (deleted)")) == path;
-        let writer = match (is_source, history.is_ambiguous) {
+        let number = (meta.dev(), meta.ino());
+        let inode = self.by_inode.get_mut(&number)?;
+        let source = self.by_path.get_mut(&inode.source)?;
+        let is_source =
+            Path::new(opened.to_string_lossy().trim_end_matches(" (deleted)")) == inode.source;
+        let writer = match (is_source, source.is_ambiguous) {
             _ if event.pid().cast_unsigned() == std::process::id() => Writer::Host,
             (false, _) => Writer::Container,
             (true, false) => Writer::Host,
-            (true, true) => Writer::Unknown,
+            (true, true) => Writer::Mixed,
         };
-        history.add(writer);
-        if writer == Writer::Container {
-            (history.snapshot, history.snapshot_batch) =
-                (snapshot(link.as_ref()), Some(self.batch));
-        } else if history.snapshot_batch == Some(self.batch) {
-            // It may have been read after this edit.
-            history.snapshot = None;
+        let (content, is_deleted) = (snapshot(&link), meta.nlink() == 0);
+        let write = Write {
+            writer,
+            batch: self.batch,
+            seen_at: Instant::now(),
+            digest: content.as_deref().map(digest_of),
+        };
+        if !is_deleted {
+            inode.digest.clone_from(&write.digest);
+        } else if writer != Writer::Host {
+            inode.save(&link);
+        }
+        let history = &mut source.history;
+        // Some programs write their configuration back as it was.
+        if has_digest(&link, history.unchanged_digest()) {
+            return Some(());
+        }
+        if number == source.inode {
+            if source
+                .last_write
+                .as_ref()
+                .is_some_and(|it| it.may_include(&write))
+            {
+                history.forget_snapshot();
+            }
+            source.last_write = Some(write);
+            history.add_write(writer, content);
+        } else if !is_deleted {
+            // A restored file returns to the project with this write.
+            history.add_write(writer.and(Writer::Host), None);
         }
         Some(())
     }
+}
+
+fn has_digest(file: &Path, digest: Option<&str>) -> bool {
+    digest.is_some_and(|digest| {
+        file.metadata().is_ok_and(|it| it.len() <= MAX_BYTES)
+            && fs::read(file).is_ok_and(|it| digest_of(&it) == digest)
+    })
 }
 
 /// An empty file may have been truncated by an editor.
@@ -171,24 +201,31 @@ fn open() -> std::io::Result<Fanotify> {
     )?;
     std::thread::Builder::new()
         .name("project-files".to_owned())
-        .spawn(|| {
-            while let Some(events) = &*EVENTS {
-                // An interrupted wait only reads early.
-                let _ = poll(
-                    &mut [PollFd::new(events.as_fd(), PollFlags::POLLIN)],
-                    PollTimeout::NONE,
-                );
-                FILES.lock().read_events(events);
-                std::thread::sleep(READ_INTERVAL);
-            }
-        })?;
+        .spawn(read_forever)?;
     Ok(events)
+}
+
+fn read_forever() {
+    let cpu_time = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default();
+    let (mut due, mut used) = (Instant::now(), cpu_time());
+    while let Some(events) = &*EVENTS {
+        // An interrupted wait only reads early.
+        let _ = poll(
+            &mut [PollFd::new(events.as_fd(), PollFlags::POLLIN)],
+            PollTimeout::NONE,
+        );
+        FILES.lock().read_events(events);
+        let (now, cost) = (Instant::now(), cpu_time().saturating_sub(used));
+        used += cost;
+        due = due.max(now) + BURST.min(cost * PAUSE_PER_CPU_TIME);
+        std::thread::sleep(due.saturating_duration_since(now + BURST));
+    }
 }
 
 /// Watches the source of a mount if it is a text file, and returns who has written to it since it had the content `old`.
 pub(super) fn watch(source: &Path, target: &Path, old: &[u8]) -> Option<Writer> {
     let path = source.canonicalize().ok()?;
-    read_text(&path)?;
+    let digest = Some(digest_of(&read_text(&path)?));
     let (events, meta) = (EVENTS.as_ref()?, path.metadata().ok()?);
     let inode = (meta.dev(), meta.ino());
     let mut files = FILES.try_lock_for(super::COPY_TIMEOUT)?;
@@ -196,59 +233,62 @@ pub(super) fn watch(source: &Path, target: &Path, old: &[u8]) -> Option<Writer> 
     events
         .mark(MarkFlags::FAN_MARK_ADD, mask, AT_FDCWD, Some(&path))
         .ok()?;
-    files.by_inode.insert(inode, path.clone());
-    let history = files.by_path.entry(path.clone()).or_insert(History {
+    files.by_inode.insert(
         inode,
-        ..History::default()
-    });
-    history.is_ambiguous |= path == target;
-    // A container cannot replace a mount point.
-    if std::mem::replace(&mut history.inode, inode) != inode {
-        history.add(Writer::Host);
-    }
+        Inode {
+            source: path.clone(),
+            digest,
+            saved_at: None,
+            has_failed: false,
+        },
+    );
+    let new = Source {
+        inode,
+        ..Source::default()
+    };
+    files
+        .by_path
+        .entry(path.clone())
+        .or_insert(new)
+        .is_ambiguous |= path == target;
     files.read_events(events);
-    let (now, old) = (digest_of(&read_text(&path)?), digest_of(old));
-    let History {
-        versions,
-        since_start,
-        ..
-    } = files.by_path.get_mut(&path)?;
-    versions.retain(|it| it.0 != now);
-    versions.push((now, Writer::Nobody));
-    versions.drain(..versions.len().saturating_sub(MAX_VERSIONS));
-    // Data may have changed again between a deployment and the start of its task.
-    let otherwise = Some(*since_start).filter(|it| *it == Writer::Container);
-    versions
-        .iter()
-        .find(|it| it.0 == old)
-        .map(|it| it.1)
-        .or(otherwise)
-}
-
-/// Records who has written between the version with this digest and the one that [`watch`] has just seen.
-pub(super) fn note_writer(source: &Path, digest: String, writer: Writer) {
-    if let Ok(path) = source.canonicalize()
-        && let Some(mut files) = FILES.try_lock_for(super::COPY_TIMEOUT)
-        && let Some(History {
-            versions,
-            snapshot: last,
-            ..
-        }) = files.by_path.get_mut(&path)
-        && versions
-            .last()
-            .is_some_and(|it| it.0 != digest && it.1 == Writer::Nobody)
-    {
-        versions.retain(|it| it.0 != digest);
-        versions.insert(versions.len() - 1, (digest, writer));
-        if writer == Writer::Container {
-            *last = snapshot(&path);
-        }
+    let (source, now) = (files.by_path.get_mut(&path)?, read_text(&path)?);
+    // A container cannot replace a mount point.
+    if std::mem::replace(&mut source.inode, inode) != inode {
+        source.history.add_write(Writer::Host, None);
     }
+    source.history.add_version(digest_of(&now), Some(now));
+    source.history.writer_since(old)
 }
 
-/// What the containers had written before the user edited the file.
-pub(super) fn before_edit(source: &Path) -> Option<Vec<u8>> {
+/// Records how the content that [`watch`] has just seen came from the restored version, which a restarted daemon has not watched.
+pub(super) fn note_moved_back(source: &Path, file: RestoredFile, content: &Content) {
+    with_history(source, |history| {
+        let now = read_text(source)?;
+        match content {
+            Content::Edit { replaced } => {
+                history.add_version(file.digest, replaced.clone());
+                if file.written_digest.is_some() {
+                    history.add_write(Writer::Container, replaced.clone());
+                }
+                history.add_write(Writer::Host, None);
+            }
+            Content::Data | Content::Conflict(_) => {
+                history.add_version(file.digest, Some(now.clone()));
+                history.add_write(Writer::Container, None);
+            }
+        }
+        history.add_version(digest_of(&now), Some(now));
+        Some(())
+    });
+}
+
+/// Call [`watch`] first, which reads the pending events.
+pub(super) fn with_history<T>(
+    source: &Path,
+    work: impl FnOnce(&mut History) -> Option<T>,
+) -> Option<T> {
     let path = source.canonicalize().ok()?;
-    let files = FILES.try_lock_for(super::COPY_TIMEOUT)?;
-    files.by_path.get(&path)?.snapshot.clone()
+    let mut files = FILES.try_lock_for(super::COPY_TIMEOUT)?;
+    work(&mut files.by_path.get_mut(&path)?.history)
 }

@@ -1,0 +1,128 @@
+//! The changes of one writable text file, from which the user's edits can be undone without losing a container's writes.
+
+use skep_image::digest_of;
+
+use super::merge::merge;
+
+/// Twice the releases that a stack keeps.
+const MAX_VERSIONS: usize = 20;
+const MAX_CHANGES: usize = 2 * MAX_VERSIONS;
+/// A larger file is hardly configuration.
+pub(super) const MAX_SNAPSHOT_BYTES: usize = 256 << 10;
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Writer {
+    #[default]
+    Nobody,
+    Container,
+    Host,
+    /// Both, or unknown.
+    Mixed,
+}
+
+impl Writer {
+    pub(super) fn and(self, other: Self) -> Self {
+        match self == Self::Nobody || self == other {
+            true => other,
+            false => Self::Mixed,
+        }
+    }
+}
+
+/// Consecutive writes of one writer.
+struct Change {
+    writer: Writer,
+    before: Option<Vec<u8>>,
+}
+
+/// A content with which a task has started, and what has happened since.
+struct Version {
+    digest: String,
+    writer: Writer,
+    changes: usize,
+}
+
+/// Its lists have the oldest first.
+#[derive(Default)]
+pub(super) struct History {
+    since_start: Writer,
+    versions: Vec<Version>,
+    changes: Vec<Change>,
+    /// The content after the last write, if it is known.
+    snapshot: Option<Vec<u8>>,
+}
+
+impl History {
+    /// The digest of the last version, if nobody has written since.
+    pub(super) fn unchanged_digest(&self) -> Option<&str> {
+        let last = self.versions.last()?;
+        (last.writer == Writer::Nobody).then_some(&last.digest)
+    }
+
+    pub(super) fn forget_snapshot(&mut self) {
+        self.snapshot = None;
+    }
+
+    pub(super) fn add_write(&mut self, writer: Writer, after: Option<Vec<u8>>) {
+        let before = std::mem::replace(&mut self.snapshot, after);
+        // Edits are undone back to a version, so none may span one.
+        let is_continued = self.changes.last().is_some_and(|it| it.writer == writer)
+            && (writer == Writer::Container || self.unchanged_digest().is_none());
+        if !is_continued {
+            self.changes.push(Change { writer, before });
+            self.changes
+                .drain(..self.changes.len().saturating_sub(MAX_CHANGES));
+        }
+        self.since_start = self.since_start.and(writer);
+        for version in &mut self.versions {
+            version.writer = version.writer.and(writer);
+            version.changes += usize::from(!is_continued);
+        }
+    }
+
+    /// From now on, `content` stands for the version with this digest.
+    pub(super) fn add_version(&mut self, digest: String, content: Option<Vec<u8>>) {
+        self.snapshot = content.filter(|it| it.len() <= MAX_SNAPSHOT_BYTES);
+        self.versions.retain(|it| it.digest != digest);
+        self.versions.push(Version {
+            digest,
+            writer: Writer::Nobody,
+            changes: 0,
+        });
+        self.versions
+            .drain(..self.versions.len().saturating_sub(MAX_VERSIONS));
+    }
+
+    pub(super) fn writer_since(&self, old: &[u8]) -> Option<Writer> {
+        // Data may have changed again between a deployment and the start of its task.
+        let otherwise = Some(self.since_start).filter(|it| *it == Writer::Container);
+        self.version(old).map(|it| it.writer).or(otherwise)
+    }
+
+    /// `now` without the edits since the version `old`. `None` if there are none, or that might lose a write of a container.
+    pub(super) fn without_edits(&self, old: &[u8], now: &[u8]) -> Option<Vec<u8>> {
+        let version = self.version(old)?;
+        match version.writer {
+            Writer::Host => return Some(old.to_vec()),
+            Writer::Nobody | Writer::Container => return None,
+            Writer::Mixed => {}
+        }
+        let first = self.changes.len().checked_sub(version.changes)?;
+        let (mut content, mut after) = (now.to_vec(), Some(now));
+        for change in self.changes.iter().skip(first).rev() {
+            let before = change.before.as_deref();
+            match change.writer {
+                Writer::Host => content = merge(after?, &content, before?)?,
+                Writer::Container | Writer::Nobody => {}
+                Writer::Mixed => return None,
+            }
+            after = before;
+        }
+        Some(content)
+    }
+
+    fn version(&self, content: &[u8]) -> Option<&Version> {
+        let digest = digest_of(content);
+        self.versions.iter().find(|it| it.digest == digest)
+    }
+}
