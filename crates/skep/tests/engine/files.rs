@@ -238,12 +238,19 @@ async fn parts_of_images_and_volumes_are_never_parts_of_the_host() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nothing_is_copied_into_what_a_stopped_container_has_read_only() {
+async fn nothing_is_copied_into_a_read_only_mount_or_over_a_mounted_file() {
     let bench = Bench::new().await;
     let host_dir = tempfile::tempdir().unwrap();
     let bind = |target: &str| format!("{}:{target}:ro", host_dir.path().display());
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let bind_file = |mode: &str| format!("{}:/file-{mode}/new:{mode}", file.path().display());
     let host = HostConfig {
-        binds: Some(vec![bind("/ro"), "inner:/ro/inner".to_owned()]),
+        binds: Some(vec![
+            bind("/ro"),
+            "inner:/ro/inner".to_owned(),
+            bind_file("ro"),
+            bind_file("rw"),
+        ]),
         ..none()
     };
     std::fs::create_dir(host_dir.path().join("inner")).unwrap();
@@ -278,6 +285,10 @@ async fn nothing_is_copied_into_what_a_stopped_container_has_read_only() {
             assert_eq!(refused.kind(), ErrorKind::NotAllowed);
         }
         put("/ro/inner").await.unwrap();
+        for path in ["/file-ro", "/file-rw"] {
+            let refused = put(path).await.unwrap_err().to_string();
+            assert!(refused.contains("resource busy"), "{phase:?}: {refused}");
+        }
     }
     let left = std::fs::read_dir(host_dir.path()).unwrap().count();
     assert_eq!(left, 1, "the place of the volume, and nothing new");

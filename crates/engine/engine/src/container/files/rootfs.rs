@@ -167,6 +167,33 @@ pub(crate) fn with_root_as_root<T: Send>(
     with_root(view, scratch, confined)
 }
 
+/// Like [`with_root_as_root`], for work that removes or replaces files. It runs in a running container's mount namespace:
+/// from another one, the kernel lets it unlink a mount point, and the container loses that mount.
+pub(super) fn with_root_to_write<T: Send>(
+    view: &RootView,
+    scratch: &Path,
+    work: impl FnOnce() -> Result<T> + Send,
+) -> Result<T> {
+    let RootView::Running(pid) = view else {
+        return with_root_as_root(view, scratch, work);
+    };
+    let process = PathBuf::from(format!("/proc/{pid}"));
+    let enter = || -> std::io::Result<()> {
+        let root = std::fs::File::open(process.join("root"))?;
+        unshare(CloneFlags::CLONE_FS)?;
+        setns(
+            std::fs::File::open(process.join("ns/mnt"))?,
+            CloneFlags::CLONE_NEWNS,
+        )?;
+        nix::unistd::fchdir(root)?;
+        Ok(nix::unistd::chroot(".")?)
+    };
+    own_thread(|| {
+        enter().map_err(EngineError::io("enter", &process))?;
+        work()
+    })
+}
+
 /// Opens a running container's root without its mounts. The handle stays readable after the container
 /// has ended.
 pub(in crate::container) fn hold_root(pid: i32) -> Result<RootView> {

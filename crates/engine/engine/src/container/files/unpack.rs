@@ -14,7 +14,7 @@ use super::archive::{absolute, missing};
 use crate::background::blocking;
 use crate::container::Container;
 use crate::container::files::Files;
-use crate::container::files::rootfs::{RootView, with_root_as_root};
+use crate::container::files::rootfs::{RootView, with_root_to_write};
 use crate::error::{EngineError, Result};
 use crate::interface::{ArchivePutOptions, Reader};
 
@@ -74,7 +74,7 @@ impl Files {
             };
             unpack(body, &target, rules)
         };
-        let done = blocking(move || with_root_as_root(&view, &scratch, unpack)).await?;
+        let done = blocking(move || with_root_to_write(&view, &scratch, unpack)).await?;
         if let Err(error) = done {
             container.refuse_removed(reference, marked)?;
             return Err(container.explain_running_error(reference, error).await);
