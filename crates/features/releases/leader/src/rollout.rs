@@ -102,7 +102,7 @@ impl Rollout<'_> {
             self.progress.steps.iter().find_map(|it| {
                 restored_files::conflict(view, view.service_by_name(&it.service)?)
             })?;
-        let text = format!("the services run, but {warning}. Then deploy again");
+        let text = format!("{warning}. Then deploy again");
         Some(Failure::of(text, None))
     }
 

@@ -1,12 +1,15 @@
 //! The changes of one writable text file, from which the user's edits can be undone without losing a container's writes.
 
+use std::collections::VecDeque;
+
 use skep_image::digest_of;
 
 use super::merge::merge;
 
-/// Twice the releases that a stack keeps.
-const MAX_VERSIONS: usize = 20;
-const MAX_CHANGES: usize = 2 * MAX_VERSIONS;
+/// Each start of a task adds up to two.
+const MAX_VERSIONS: usize = 200;
+const MAX_CHANGES: usize = 1000;
+const MAX_CHANGES_BYTES: usize = 8 << 20;
 /// A larger file is hardly configuration.
 pub(super) const MAX_SNAPSHOT_BYTES: usize = 256 << 10;
 
@@ -16,7 +19,7 @@ pub(super) enum Writer {
     Nobody,
     Container,
     Host,
-    /// Both, or unknown.
+    /// The host and a container, or a writer that is not known.
     Mixed,
 }
 
@@ -47,7 +50,9 @@ struct Version {
 pub(super) struct History {
     since_start: Writer,
     versions: Vec<Version>,
-    changes: Vec<Change>,
+    changes: VecDeque<Change>,
+    /// The digests that the file has had since the last edit.
+    since_edit: VecDeque<String>,
     /// The content after the last write, if it is known.
     snapshot: Option<Vec<u8>>,
 }
@@ -64,20 +69,43 @@ impl History {
     }
 
     pub(super) fn add_write(&mut self, writer: Writer, after: Option<Vec<u8>>) {
+        if writer != Writer::Container {
+            self.since_edit.clear();
+        }
+        self.since_edit.extend(after.as_deref().map(digest_of));
+        self.since_edit
+            .drain(..self.since_edit.len().saturating_sub(MAX_CHANGES));
         let before = std::mem::replace(&mut self.snapshot, after);
         // Edits are undone back to a version, so none may span one.
-        let is_continued = self.changes.last().is_some_and(|it| it.writer == writer)
+        let is_continued = self.changes.back().is_some_and(|it| it.writer == writer)
             && (writer == Writer::Container || self.unchanged_digest().is_none());
         if !is_continued {
-            self.changes.push(Change { writer, before });
-            self.changes
-                .drain(..self.changes.len().saturating_sub(MAX_CHANGES));
+            self.changes.push_back(Change { writer, before });
+            while self.changes.len() > MAX_CHANGES || self.changes_bytes() > MAX_CHANGES_BYTES {
+                self.changes.pop_front();
+            }
         }
         self.since_start = self.since_start.and(writer);
         for version in &mut self.versions {
             version.writer = version.writer.and(writer);
             version.changes += usize::from(!is_continued);
         }
+    }
+
+    /// Records the start of a task of the version `deployed`. Old tasks may have written since the client read that.
+    pub(super) fn add_start(&mut self, deployed: &[u8], now: Vec<u8>) {
+        let digest = digest_of(deployed);
+        if deployed != now && self.since_edit.contains(&digest) {
+            self.add_version(digest, None);
+            self.add_write(Writer::Container, None);
+        }
+        self.add_version(digest_of(&now), Some(now));
+    }
+
+    /// Whether the file has had this content, and only containers have changed it since.
+    pub(super) fn is_based_on(&self, deployed: &[u8]) -> bool {
+        self.version(deployed)
+            .is_some_and(|it| it.writer == Writer::Container)
     }
 
     /// From now on, `content` stands for the version with this digest.
@@ -119,6 +147,14 @@ impl History {
             after = before;
         }
         Some(content)
+    }
+
+    fn changes_bytes(&self) -> usize {
+        self.changes
+            .iter()
+            .flat_map(|it| &it.before)
+            .map(Vec::len)
+            .sum()
     }
 
     fn version(&self, content: &[u8]) -> Option<&Version> {

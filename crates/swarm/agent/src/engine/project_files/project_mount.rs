@@ -73,6 +73,11 @@ impl ProjectMount {
             Some(Writer::Host | Writer::Mixed) => {
                 vec![self.source.clone()]
             }
+            _ if with_history(&self.source, |it| Some(it.is_based_on(&entry.data)))
+                == Some(true) =>
+            {
+                Vec::new()
+            }
             Some(Writer::Nobody) | None => kept,
         };
         let saved = kept.first().and_then(|_| saved_edit(&self.source, entry));

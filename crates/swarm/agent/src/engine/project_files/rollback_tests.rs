@@ -35,6 +35,12 @@ impl Node {
         assert!(status.unwrap().success());
     }
 
+    /// Returns when the node has read the events.
+    fn write(&self, script: &str) {
+        self.sh(script);
+        super::writers::read_pending();
+    }
+
     /// `on_stop` is what the previous task does between the creation and the start of this one.
     fn start(&self, task: &str, version: &str, on_stop: &str) -> Outcome {
         let order = [
@@ -83,6 +89,13 @@ impl Node {
         self.sh(&format!("printf {version} >file"));
         self.start(version, version, on_stop)
     }
+}
+
+fn running() -> Node {
+    let node = Node(TempDir::new().unwrap(), TempDir::new().unwrap());
+    node.sh("echo good >file");
+    node.start("good", "good\n", "");
+    node
 }
 
 fn after_bad_deployment(on_stop: &str) -> Node {
@@ -180,17 +193,14 @@ fn a_replaced_file_that_is_written_back_unchanged_is_not_saved() {
 
 #[test]
 fn a_rollback_undoes_the_edits_between_the_writes_of_containers() {
-    let node = Node(TempDir::new().unwrap(), TempDir::new().unwrap());
-    node.sh("echo good >file");
-    node.start("good", "good\n", "");
+    let node = running();
     for write in [
         "echo bad >>file",
         "echo 1 >>good",
         "printf evil 1<>file",
         "echo 2 >>good",
     ] {
-        node.sh(write);
-        super::writers::watch(&node.path("file"), "/file".as_ref(), &[]);
+        node.write(write);
     }
     node.start("rollback", "good\n", "echo 3 >>good");
     assert_eq!(
@@ -202,9 +212,7 @@ fn a_rollback_undoes_the_edits_between_the_writes_of_containers() {
 #[test]
 fn a_concurrent_write_of_a_container_is_never_undone_with_an_edit() {
     for _ in 0..20 {
-        let node = Node(TempDir::new().unwrap(), TempDir::new().unwrap());
-        node.sh("echo good >file");
-        node.start("good", "good\n", "");
+        let node = running();
         let writes = "echo row >>good & echo bad >>file; wait";
         let outcome = node.start("rollback", "good\n", writes);
         let mounted = node.read("rollback");
@@ -315,4 +323,30 @@ fn a_bad_merge_after_a_conflict_is_rolled_back() {
         ["rollback2", "file"].map(|it| node.read(it)),
         ["good+", "fixed"]
     );
+}
+
+#[test]
+fn a_release_whose_file_was_written_before_its_task_started_is_restored() {
+    let node = running();
+    node.write("echo better >file");
+    assert_eq!(
+        node.start("restart", "better\n", "echo 1 >>good"),
+        Outcome::Copied(Vec::new())
+    );
+    node.write("printf broken 1<>file");
+    node.start("bad", "broken\n1\n", "echo 2 >>restart");
+    node.start("rollback", "better\n", "");
+    assert_eq!(node.read("rollback"), "better\n1\n2\n");
+}
+
+#[test]
+fn many_edits_that_a_container_writes_back_are_undone() {
+    let node = running();
+    for round in 0..30 {
+        // Modification times have the resolution of the kernel's tick.
+        node.write(&format!("echo bad{round} >file; sleep 0.02"));
+        node.write(&format!("echo bad{round} >good"));
+    }
+    node.start("rollback", "good\n", "");
+    assert_eq!(node.read("rollback"), "good\n");
 }

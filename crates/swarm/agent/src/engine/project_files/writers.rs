@@ -10,7 +10,7 @@ use std::os::fd::{AsFd as _, AsRawFd as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use nix::errno::Errno;
 use nix::fcntl::AT_FDCWD;
@@ -31,8 +31,6 @@ use super::restored_file::{Content, RestoredFile};
 const PAUSE_PER_CPU_TIME: u32 = 100;
 /// The period over which that share is measured.
 const BURST: Duration = Duration::from_secs(2);
-/// A write is visible before its event is queued.
-const MAX_EVENT_DELAY: Duration = Duration::from_secs(1);
 
 static EVENTS: LazyLock<Option<Fanotify>> = LazyLock::new(|| {
     open().inspect_err(|error| warn!(%error, "watching project files failed, so writable ones are not rolled back")).ok()
@@ -63,15 +61,16 @@ struct Source {
 struct Write {
     writer: Writer,
     batch: u64,
-    seen_at: Instant,
     /// Of the content that was read after it.
     digest: Option<String>,
+    modified: Option<SystemTime>,
 }
 
 impl Write {
     /// Whether that content may already have had the next write, of another writer.
     fn may_include(&self, next: &Self) -> bool {
-        let is_late = self.digest == next.digest && self.seen_at.elapsed() < MAX_EVENT_DELAY;
+        // A write is visible before its event is queued.
+        let is_late = self.digest == next.digest && self.modified == next.modified;
         self.writer != next.writer && (self.batch == next.batch || is_late)
     }
 }
@@ -92,7 +91,7 @@ impl Inode {
             && !has_digest(file, self.digest.as_deref())
         {
             self.saved_at = replaced_file::new_path(&self.source);
-            warn!(path = %self.source.display(), copy = ?self.saved_at, "a container writes to a project file that was replaced");
+            warn!(path = %self.source.display(), "a container writes to a project file that was replaced");
         }
         if let Some(to) = &self.saved_at
             && let Err(error) = replaced_file::save(file, to)
@@ -146,7 +145,7 @@ impl Files {
         let write = Write {
             writer,
             batch: self.batch,
-            seen_at: Instant::now(),
+            modified: link.metadata().and_then(|it| it.modified()).ok(),
             digest: content.as_deref().map(digest_of),
         };
         if !is_deleted {
@@ -257,7 +256,7 @@ pub(super) fn watch(source: &Path, target: &Path, old: &[u8]) -> Option<Writer> 
     if std::mem::replace(&mut source.inode, inode) != inode {
         source.history.add_write(Writer::Host, None);
     }
-    source.history.add_version(digest_of(&now), Some(now));
+    source.history.add_start(old, now);
     source.history.writer_since(old)
 }
 
@@ -291,4 +290,9 @@ pub(super) fn with_history<T>(
     let path = source.canonicalize().ok()?;
     let mut files = FILES.try_lock_for(super::COPY_TIMEOUT)?;
     work(&mut files.by_path.get_mut(&path)?.history)
+}
+
+#[cfg(test)]
+pub(super) fn read_pending() {
+    FILES.lock().read_events(EVENTS.as_ref().unwrap());
 }
