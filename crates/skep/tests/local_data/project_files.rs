@@ -336,4 +336,20 @@ fn writes_of_a_container_survive_a_replacing_editor_and_a_deployment_by_docker()
     });
     assert_eq!(mounted_conf(host), "old++");
     assert_eq!(fs::read_to_string(&original).unwrap(), "old++");
+
+    // The rollback returns to Docker's spec, which has no labels.
+    fs::write(&original, "invalid").unwrap();
+    let command = format!(
+        "stack deploy --dialect compose --atomic -c {} shop",
+        file.display()
+    );
+    let error = manager.skep(&Vec::from_iter(command.split(' '))).refused();
+    assert!(error.contains("undo that and deploy again"), "{error}");
+    fs::write(&original, "good").unwrap();
+    skep(manager, &command);
+    let labels = docker(
+        manager,
+        "service inspect --format {{.Spec.Labels}} shop_app",
+    );
+    assert!(labels.contains("skep.compose:true"), "{labels}");
 }

@@ -65,7 +65,11 @@ impl Releases<'_> {
                 };
                 match waiting.watch(number).await {
                     Ok(it) if it.state == State::Succeeded => "It was rolled back.".to_owned(),
-                    Ok(it) => format!("Its rollback has failed too: {}", it.error),
+                    Ok(it) => format!(
+                        "Its rollback has failed too: {}\nIf you have edited mounted files, undo that and deploy again. \
+                         For earlier releases, see: skep stack history {stack}",
+                        it.error
+                    ),
                     Err(error) => format!("The result of its rollback is unknown: {error}"),
                 }
             }

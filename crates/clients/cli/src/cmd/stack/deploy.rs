@@ -148,7 +148,7 @@ async fn check_and_deploy(
 pub(super) fn release_options(prune: bool, atomic: bool) -> Options {
     Options {
         request_id: new_id(),
-        description: "deploy".to_owned(),
+        description: released_labels::DEPLOYMENT.to_owned(),
         prune,
         atomic,
         timeout_seconds: None,

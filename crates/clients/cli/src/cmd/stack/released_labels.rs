@@ -3,12 +3,15 @@
 use serde_json::Value;
 use skep_client::escape;
 use skep_objects::{COMPOSE_LABEL, DIALECT_LABEL, LOST_AFTER_LABEL};
-use skep_release::Release;
+use skep_release::{Release, State};
 
 use super::running_dialect::COMPOSE;
 use crate::cmd::typed::get;
 use crate::context::Context;
 use crate::error::CliError;
+
+/// The description of a release that is made from a stack file.
+pub(super) const DEPLOYMENT: &str = "deploy";
 
 /// The running services, with the labels that they had in the stack's last release.
 pub(super) async fn restore(
@@ -47,6 +50,16 @@ async fn last_release(context: &Context, stack: &str) -> Result<Vec<Value>, CliE
     let Some(newest) = releases.first() else {
         return Ok(Vec::new());
     };
-    let path = format!("{path}/{}/services", newest.number);
-    get(&context.client, &path).await
+    let path_of = |it: &Release| format!("{path}/{}/services", it.number);
+    let specs: Vec<Value> = get(&context.client, &path_of(newest)).await?;
+    // A rollback or a secret rotation may have only the specs of Docker's deployment.
+    if newest.description != DEPLOYMENT
+        && specs.iter().all(|it| it["Labels"][DIALECT_LABEL].is_null())
+        && let Some(deployed) = releases
+            .iter()
+            .find(|it| it.description == DEPLOYMENT && it.state == State::Succeeded)
+    {
+        return get(&context.client, &path_of(deployed)).await;
+    }
+    Ok(specs)
 }
