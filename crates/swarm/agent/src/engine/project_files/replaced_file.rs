@@ -6,12 +6,13 @@ use std::io::{ErrorKind, Read as _, Result};
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, fchown};
 use std::path::{Path, PathBuf};
 
-use skep_objects::project_files::MAX_BYTES;
 use tempfile::NamedTempFile;
 
 use super::restored_file::{saved_versions, sync_parent};
 
 const LABEL: &str = "replaced";
+/// Every write copies the whole file, which may be a log that was rotated.
+const MAX_BYTES: u64 = 1 << 20;
 
 /// `SOURCE.replaced-N`, with the lowest number that is free.
 pub(super) fn new_path(source: &Path) -> Option<PathBuf> {

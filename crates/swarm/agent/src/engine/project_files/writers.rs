@@ -14,6 +14,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use nix::errno::Errno;
 use nix::fcntl::AT_FDCWD;
+use nix::libc::fanotify_event_metadata;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::fanotify::{EventFFlags, Fanotify, FanotifyEvent, InitFlags, MarkFlags, MaskFlags};
 use parking_lot::Mutex;
@@ -104,14 +105,16 @@ impl Inode {
 
 impl Files {
     fn read_events(&mut self, events: &Fanotify) {
-        // A busy writer refills the queue. This many reads empty one that was full.
-        for _ in 0..100 {
+        // A busy writer refills the queue, so this stops after the events that are queued now.
+        let bytes = rustix::io::ioctl_fionread(events).unwrap_or_default();
+        let mut left =
+            usize::try_from(bytes).unwrap_or_default() / size_of::<fanotify_event_metadata>();
+        while left > 0 {
             match events.read_events() {
-                Err(Errno::EAGAIN) => {
-                    self.batch += 1;
-                    return;
+                Err(Errno::EAGAIN) => break,
+                Ok(all) if all.iter().all(|it| self.add(it).is_some()) => {
+                    left = left.saturating_sub(all.len())
                 }
-                Ok(all) if all.iter().all(|it| self.add(it).is_some()) => {}
                 // Events were lost.
                 _ => {
                     return self
@@ -121,6 +124,7 @@ impl Files {
                 }
             }
         }
+        self.batch += u64::from(rustix::io::ioctl_fionread(events) == Ok(0));
     }
 
     fn add(&mut self, event: &FanotifyEvent) -> Option<()> {
@@ -150,7 +154,7 @@ impl Files {
         };
         if !is_deleted {
             inode.digest.clone_from(&write.digest);
-        } else if writer != Writer::Host {
+        } else if writer != Writer::Host && meta.len() > 0 {
             inode.save(&link);
         }
         let history = &mut source.history;
