@@ -33,6 +33,8 @@ const SERVER: &str = "
 worker_processes 1; daemon off; error_log stderr crit; pid FOLDER/server.pid;
 events { worker_connections 20000; }
 http {
+  client_body_temp_path FOLDER/tmp; proxy_temp_path FOLDER/tmp;
+  fastcgi_temp_path FOLDER/tmp; uwsgi_temp_path FOLDER/tmp; scgi_temp_path FOLDER/tmp;
   access_log off; keepalive_requests 1000000000;
   server { listen ADDRESS; location / { return 200 'hello'; } }
 }";
@@ -40,6 +42,8 @@ const NGINX: &str = "
 worker_processes 2; daemon off; error_log stderr crit; pid FOLDER/nginx.pid;
 events { worker_connections 20000; }
 http {
+  client_body_temp_path FOLDER/tmp; proxy_temp_path FOLDER/tmp;
+  fastcgi_temp_path FOLDER/tmp; uwsgi_temp_path FOLDER/tmp; scgi_temp_path FOLDER/tmp;
   access_log off; keepalive_requests 1000000000; keepalive_timeout 600;
   upstream server { server SERVER; keepalive 256; keepalive_requests 1000000000; }
   server {
