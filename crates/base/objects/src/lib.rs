@@ -18,6 +18,7 @@
 //! - [`explain`]: what failed, in sentences for users.
 //! - [`problems`]: what is wrong with a swarm.
 //! - [`project_files`]: files of a Compose project, packed into a secret.
+//! - [`project_snapshot`]: the label that replaces those files in a spec from Docker's CLI.
 //! - [`TaskRow`]: a task in a few words.
 //! - [`volume_notes`]: what managers write down beside a cluster volume.
 //! - [`extras`], [`autoscale`], [`jobs`], [`local_data`], [`secret_variables`], [`Strategy`]: what services have beyond that API, by labels.
@@ -45,6 +46,7 @@ mod messages;
 pub mod platform;
 pub mod problems;
 pub mod project_files;
+pub mod project_snapshot;
 pub mod records;
 mod secrecy;
 pub mod secret_variables;

@@ -9,8 +9,8 @@ use std::io::{self, Read as _, Write as _};
 use flate2::{Compression, read::GzDecoder, write::GzEncoder};
 use prost::Message as _;
 
-use crate::swarmkit::SecretReference;
 use crate::swarmkit::secret_reference::Target;
+use crate::swarmkit::{ContainerSpec, Mount, SecretReference, mount};
 
 pub const PREFIX: &str = "project://";
 /// How the warning of a task begins whose node has kept other files.
@@ -23,6 +23,10 @@ pub const WRITABLE: u32 = 0o200;
 pub const RESTORED: u32 = 0o100;
 /// The limit for the content of all files.
 pub const MAX_BYTES: u64 = 8 << 20;
+/// The limit for the number of files and directories.
+pub const MAX_ENTRIES: usize = 1000;
+/// Within the nesting that protobuf decodes.
+pub const MAX_DEPTH: usize = 32;
 /// The limit of a secret.
 const MAX_PACKED_BYTES: usize = 500 << 10;
 
@@ -92,6 +96,23 @@ impl Entry {
 pub fn mount_target(reference: &SecretReference) -> Option<&str> {
     let Target::File(file) = reference.target.as_ref()?;
     file.name.strip_prefix(PREFIX)
+}
+
+/// Each with the reference to its project files, if it has any.
+pub fn bind_mounts(
+    spec: &ContainerSpec,
+) -> impl Iterator<Item = (&Mount, Option<&SecretReference>)> {
+    let binds = spec
+        .mounts
+        .iter()
+        .filter(|it| it.r#type() == mount::Type::Bind);
+    binds.map(|mount| {
+        let target = Some(mount.target.as_str());
+        (
+            mount,
+            spec.secrets.iter().find(|it| mount_target(it) == target),
+        )
+    })
 }
 
 /// 0 for other secrets.

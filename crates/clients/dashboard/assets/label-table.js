@@ -88,6 +88,7 @@ export const DASHBOARD_RECORD_LABEL = "skep.dashboard.record";
 export const DASHBOARD_STACK_LABEL = "skep.dashboard.stack";
 export const DASHBOARD_VARIABLES_LABEL = "skep.dashboard.variables";
 export const STACK_DIALECT_LABEL = "skep.stack.dialect";
+export const PROJECT_SNAPSHOT_LABEL = "skep.project-snapshot";
 export const DASHBOARD_STOPPED_LABEL = "skep.dashboard.stopped";
 export const SET_ASIDE_LABEL = "skep.set-aside";
 export const INCOMING_LABEL = "skep.incoming";

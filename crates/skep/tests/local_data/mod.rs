@@ -8,6 +8,7 @@ mod compose_updates;
 mod moves;
 mod placement;
 mod project_files;
+mod project_snapshots;
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -105,10 +105,15 @@ fn project_files_roll_out_and_written_data_stays() {
     assert_eq!(Vec::from_iter(completed), [true; 2], "{states}");
 }
 
-const ON_HOST2: &str = "placement: {constraints: [node.hostname == host2]}";
+pub(super) const ON_HOST2: &str = "placement: {constraints: [node.hostname == host2]}";
 
 /// Deploys a service with this mount and these `deploy` keys. `content` is that of `./conf/app`.
-fn deploy_with_conf(cluster: &Cluster, mount: &str, keys: &str, content: &str) -> Output {
+pub(super) fn deploy_with_conf(
+    cluster: &Cluster,
+    mount: &str,
+    keys: &str,
+    content: &str,
+) -> Output {
     let project = cluster.dir().join("project");
     fs::create_dir_all(project.join("conf")).unwrap();
     fs::write(project.join("conf/app"), content).unwrap();
@@ -127,11 +132,11 @@ fn deploy_with_conf(cluster: &Cluster, mount: &str, keys: &str, content: &str) -
     cluster.hosts[0].skep(&["stack", "deploy", "--detach=false", "-c", &file, "shop"])
 }
 
-fn in_app(host: &Host, script: &str) -> Output {
+pub(super) fn in_app(host: &Host, script: &str) -> Output {
     host.docker(&["exec", &containers(host, "shop_app")[0], "sh", "-c", script])
 }
 
-fn mounted_conf(host: &Host) -> String {
+pub(super) fn mounted_conf(host: &Host) -> String {
     docker(
         host,
         &format!("exec {} cat /conf/app", containers(host, "shop_app")[0]),
@@ -336,20 +341,30 @@ fn writes_of_a_container_survive_a_replacing_editor_and_a_deployment_by_docker()
     });
     assert_eq!(mounted_conf(host), "old++");
     assert_eq!(fs::read_to_string(&original).unwrap(), "old++");
+}
 
-    // The rollback returns to Docker's spec, which has no labels.
-    fs::write(&original, "invalid").unwrap();
-    let command = format!(
-        "stack deploy --dialect compose --atomic -c {} shop",
-        file.display()
-    );
-    let error = manager.skep(&Vec::from_iter(command.split(' '))).refused();
-    assert!(error.contains("undo that and deploy again"), "{error}");
-    fs::write(&original, "good").unwrap();
-    skep(manager, &command);
-    let labels = docker(
-        manager,
-        "service inspect --format {{.Spec.Labels}} shop_app",
-    );
-    assert!(labels.contains("skep.compose:true"), "{labels}");
+#[test]
+fn a_write_to_a_replaced_file_that_cannot_be_saved_is_reported() {
+    let cluster = Cluster::standard()
+        .start(env!("CARGO_BIN_EXE_skep"))
+        .unwrap();
+    database::import(&cluster).unwrap();
+    let original = cluster.dir().join("project/conf/app");
+    let deploy = |content| deploy_with_conf(&cluster, "./conf/app:/conf/app", ON_HOST2, content);
+    let await_doctor = |is_expected: bool| {
+        eventually("the doctor reports it while the task runs", || {
+            let report = cluster.hosts[0].skep(&["swarm", "doctor"]).stdout;
+            (report.contains("conf/app was replaced") == is_expected)
+                .then_some(())
+                .ok_or(report)
+        });
+    };
+    deploy("old").ok();
+    fs::remove_file(&original).unwrap();
+    fs::write(&original, "new").unwrap();
+    in_app(&cluster.hosts[1], "busybox seq 300000 >>/conf/app").ok();
+    await_doctor(true);
+    let output = deploy("new");
+    assert!(output.stderr.contains("could not be saved"), "{output:?}");
+    await_doctor(false);
 }

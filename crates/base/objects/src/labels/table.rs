@@ -221,6 +221,8 @@ table! {
             "The stack whose variables the config holds";
         DIALECT_LABEL = "skep.stack.dialect", [Service], any, "", "",
             "`compose` for the Compose Specification, or `compose-v3` for a Compose project in Docker's format. The stack keeps that dialect";
+        PROJECT_SNAPSHOT_LABEL = "skep.project-snapshot", [ServiceContainer], any, "", "",
+            "The project's mounts that nodes keep a snapshot of, because Docker's CLI has deployed them";
         DASHBOARD_STOPPED_LABEL = "skep.dashboard.stopped", [Service], any, "", "",
             "What the dashboard restores when a stopped stack is started";
         SET_ASIDE_LABEL = "skep.set-aside", [Volume], any, "", "",

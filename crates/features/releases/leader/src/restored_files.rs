@@ -2,6 +2,7 @@
 
 use skep_manager::support::is_live;
 use skep_objects::project_files::{NOT_COPIED, RESTORED, flags, set_flags};
+use skep_objects::project_snapshot::{ProjectSnapshot, set_restored};
 use skep_objects::swarmkit::{SecretReference, Service, ServiceSpec};
 use skep_store::View;
 
@@ -20,6 +21,9 @@ pub fn unmarked(reference: &SecretReference) -> SecretReference {
 
 /// The mark replaces every task: even one that a failed update has not reached may have mounted the edited project.
 pub fn mark(spec: &mut ServiceSpec, current: &ServiceSpec) {
+    if ProjectSnapshot::of(spec) != ProjectSnapshot::of(current) {
+        set_restored(spec, true);
+    }
     let container = spec.task.as_mut().and_then(|it| it.container_spec_mut());
     for reference in container.into_iter().flat_map(|it| &mut it.secrets) {
         if !references(current).any(|it| it == reference) {
@@ -30,8 +34,10 @@ pub fn mark(spec: &mut ServiceSpec, current: &ServiceSpec) {
 
 /// The warning of a task that runs with other files than the restored ones.
 pub fn not_restored<'a>(view: &'a View, service: &'a Service) -> Option<&'a str> {
-    references(service.spec.as_ref()?).find(|it| flags(it) & RESTORED != 0)?;
-    warnings(view, service).next()
+    let spec = service.spec.as_ref()?;
+    let is_restored = references(spec).any(|it| flags(it) & RESTORED != 0)
+        || ProjectSnapshot::of(spec).is_some_and(|it| it.is_restored);
+    warnings(view, service).next().filter(|_| is_restored)
 }
 
 /// The warning of a task that runs without the user's edit.

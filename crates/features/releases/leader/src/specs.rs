@@ -7,6 +7,7 @@ use skep_objects::SCHEDULE_LABEL;
 use skep_objects::jobs::CRONJOB_SCHEDULE;
 use skep_objects::labels::STACK;
 use skep_objects::project_files::mount_target;
+use skep_objects::project_snapshot::set_restored;
 use skep_objects::swarmkit::{SecretReference, Service, ServiceSpec, service_spec::Mode};
 use skep_store::View;
 
@@ -53,6 +54,7 @@ pub fn runs_on_update(spec: &ServiceSpec) -> bool {
 /// The spec without what differs between two deployments of one file.
 pub fn normalized(spec: &ServiceSpec) -> ServiceSpec {
     let mut spec = spec.clone();
+    set_restored(&mut spec, false);
     let task = spec.task.get_or_insert_default();
     task.force_update = 0;
     if let Some(container) = task.container_spec_mut() {

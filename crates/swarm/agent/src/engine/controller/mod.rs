@@ -207,7 +207,7 @@ impl Controller for EngineController {
             self.host.mounted_volumes(&task).await?;
             let writers = &self.host.removed_writers;
             writers.have_stopped(&self.host.engine, &task).await?;
-            self.host.file_users.note(&task);
+            self.host.file_users.note(&task, &self.host.supervisor);
             let warning =
                 project_files::copy(&self.host, &task, &self.dependencies, Scope::All).await?;
             *self.warning.lock() = warning;

@@ -87,7 +87,9 @@ impl<'a> Copier<'a> {
         if self.stays(path, found.as_ref(), wanted) {
             return Ok(());
         }
-        let is_own = found.as_ref().is_none_or(|it| self.is_own(path, it));
+        let is_own = found
+            .as_ref()
+            .is_none_or(|it| is_own(self.markers, path, it));
         match (&found, wanted) {
             (Some(old), Some(new)) if old.is_dir() && new.is_dir() => {
                 self.note_version(path, new)?;
@@ -167,7 +169,9 @@ impl<'a> Copier<'a> {
         let (mut has_data, mut obsolete) = (false, Vec::new());
         for entry in fs::read_dir(&at)? {
             let name = entry?.file_name();
-            if read(&at.join(&name))?.is_some_and(|it| !self.is_own(&path.join(&name), &it)) {
+            if read(&at.join(&name))?
+                .is_some_and(|it| !is_own(self.markers, &path.join(&name), &it))
+            {
                 has_data = true;
                 break;
             }
@@ -201,13 +205,14 @@ impl<'a> Copier<'a> {
         )
     }
 
-    fn is_own(&self, path: &Path, entry: &Entry) -> bool {
-        entry.mode != 0 && self.marker(path, content(entry)).exists()
-    }
-
     fn marker(&self, path: &Path, content: Option<&[u8]>) -> PathBuf {
         marker(self.markers, path, content)
     }
+}
+
+/// Whether the node has copied the entry, and nobody has changed it.
+pub(super) fn is_own(markers: &Path, path: &Path, entry: &Entry) -> bool {
+    entry.mode != 0 && marker(markers, path, content(entry)).exists()
 }
 
 fn marker(markers: &Path, path: &Path, content: Option<&[u8]>) -> PathBuf {
@@ -232,11 +237,11 @@ fn content(entry: &Entry) -> Option<&[u8]> {
     (!entry.is_dir()).then_some(entry.data.as_slice())
 }
 
-fn path_of(dir: &File) -> PathBuf {
+pub(super) fn path_of(dir: &File) -> PathBuf {
     format!("/proc/self/fd/{}", dir.as_raw_fd()).into()
 }
 
-fn open(at: &Path, flags: OFlags) -> io::Result<File> {
+pub(super) fn open(at: &Path, flags: OFlags) -> io::Result<File> {
     let flags = flags | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
     Ok(rustix::fs::open(at, flags, Mode::RUSR | Mode::WUSR)?.into())
 }

@@ -5,11 +5,13 @@
 //! The edits of a writable text file are rolled back by `restored_file`.
 
 mod copier;
+mod findings;
 mod history;
 mod merge;
 mod project_mount;
 mod replaced_file;
 mod restored_file;
+mod snapshot;
 mod users;
 mod versions;
 mod writers;
@@ -18,12 +20,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use skep_objects::problems::list;
-use skep_objects::project_files::{Entry, NOT_COPIED, RESTORED, WRITABLE, flags, mount_target};
-use skep_objects::swarmkit::{ContainerSpec, Mount, SecretReference, Task, mount};
-use tracing::warn;
+use skep_objects::project_files::{Entry, NOT_COPIED, RESTORED, WRITABLE, bind_mounts, flags};
+use skep_objects::project_snapshot::ProjectSnapshot;
+use skep_objects::swarmkit::{ContainerSpec, Mount, Task};
 
-use self::project_mount::{Outcome, ProjectMount};
+use self::findings::Findings;
+use self::project_mount::ProjectMount;
+use self::snapshot::Snapshot;
 pub(super) use self::users::{Users, restore_after};
 pub(super) use self::versions::Versions;
 use super::Host;
@@ -50,12 +53,16 @@ pub(super) async fn copy(
     scope: Scope,
 ) -> Result<Option<String>, TaskError> {
     let data_root = &host.engine.config().data_root;
-    let (mut missed, mut restored, mut replaced) = (Vec::new(), Vec::new(), Vec::new());
-    for (mount, reference) in bind_mounts(task) {
+    let label = container_spec(task).and_then(ProjectSnapshot::of_container);
+    let mut findings = Findings::default();
+    for (mount, reference) in container_spec(task).into_iter().flat_map(bind_mounts) {
+        let label = label
+            .as_ref()
+            .filter(|it| it.mounts.contains_key(&mount.target));
         let record = data_root
             .join("restored-files")
             .join(file_name(&mount.source));
-        if reference.is_none() && (scope == Scope::Missing || !record.exists()) {
+        if reference.is_none() && label.is_none() && (scope == Scope::Missing || !record.exists()) {
             continue;
         }
         let secret = reference.map(|it| {
@@ -68,7 +75,8 @@ pub(super) async fn copy(
         let is_rollback = secret
             .as_ref()
             .is_some_and(|it| host.file_versions.is_rollback(it))
-            || flags & RESTORED != 0;
+            || flags & RESTORED != 0
+            || label.is_some_and(|it| it.is_restored);
         let files = ProjectMount {
             source: mount.source.clone().into(),
             target: mount.target.clone().into(),
@@ -76,16 +84,22 @@ pub(super) async fn copy(
             record,
             markers: data_root.join("project-files"),
             is_writable: !mount.readonly,
-            is_shared: !mount.readonly || flags & WRITABLE != 0,
+            is_shared: !mount.readonly
+                || flags & WRITABLE != 0
+                || label.and_then(|it| it.mounts.get(&mount.target)) == Some(&true),
             is_rollback,
             deployed_at: host.file_versions.deployed_at(task),
         };
+        let snapshot = label.map(|it| snapshot(host, it, mount));
+        let report = host.file_users.save_report(&mount.source, task);
         let copying = tokio::task::spawn_blocking(move || {
             let outcome = match secret.as_ref().and_then(|it| it.spec.as_ref()) {
                 Some(secret) => files.copy(&Entry::unpack(&secret.data)?, scope)?,
-                None => files.end_rollback()?,
+                None => files.use_source(snapshot.as_ref(), scope)?,
             };
-            Ok((outcome, replaced_file::saved(&files.source)))
+            let is_unsaved =
+                scope == Scope::All && writers::subscribe(&files.source, report) == Some(true);
+            Ok((outcome, replaced_file::saved(&files.source), is_unsaved))
         });
         let outcome = match tokio::time::timeout(COPY_TIMEOUT, copying).await {
             Ok(joined) => joined.map_err(std::io::Error::other).and_then(|it| it),
@@ -94,89 +108,41 @@ pub(super) async fn copy(
         let failed = |error: std::io::Error| {
             TaskError::Fatal(format!("copy project files to {}: {error}", mount.source))
         };
-        let mut kept = Vec::new();
-        let (outcome, saved) = outcome.map_err(failed)?;
-        replaced.extend(saved.iter().map(|it| it.display().to_string()));
-        match outcome {
-            Outcome::Copied(paths) => kept = paths,
-            Outcome::Restored(path) => {
-                restored.push((mount.source.as_str(), path.display().to_string()))
-            }
-            // It comes first, because a long list is cut, and the leader fails the release for this text.
-            Outcome::EditSaved(path) => missed.insert(
-                0,
-                format!(
-                    "{} (a container has changed it since the rollback; merge your edit from {})",
-                    mount.source,
-                    path.display()
-                ),
-            ),
-        }
-        for path in kept {
-            warn!(path = %path.display(), "a project file was not copied, because this node has its own data there");
-            missed.push(path.display().to_string());
-        }
+        let (outcome, saved, is_unsaved) = outcome.map_err(failed)?;
+        findings.add(&mount.source, outcome);
+        findings
+            .replaced
+            .extend(saved.iter().map(|it| it.display().to_string()));
+        findings
+            .unsaved
+            .extend(is_unsaved.then(|| mount.source.clone()));
     }
-    Ok(warning(host, &missed, &restored, &replaced))
+    Ok(findings.warning(|| host.engine.describe_host().hostname))
 }
 
-/// The bind mounts that have project files.
+/// The bind mounts that have project files or a snapshot.
 fn mounts(task: &Task) -> impl Iterator<Item = &Mount> {
-    bind_mounts(task).filter_map(|(mount, files)| files.and(Some(mount)))
-}
-
-fn bind_mounts(task: &Task) -> impl Iterator<Item = (&Mount, Option<&SecretReference>)> {
     container_spec(task).into_iter().flat_map(|spec| {
-        let binds = spec
-            .mounts
-            .iter()
-            .filter(|it| it.r#type() == mount::Type::Bind);
-        binds.map(|mount| {
-            let target = Some(mount.target.as_str());
-            (
-                mount,
-                spec.secrets.iter().find(|it| mount_target(it) == target),
-            )
-        })
+        let listed = ProjectSnapshot::of_container(spec)
+            .map(|it| it.mounts)
+            .unwrap_or_default();
+        bind_mounts(spec)
+            .filter(move |(mount, files)| files.is_some() || listed.contains_key(&mount.target))
+            .map(|it| it.0)
     })
 }
 
 /// Takes over a task that has run since before this daemon started.
 pub(super) fn inherit(host: &Host, task: &Arc<Task>) {
-    host.file_users.note(task);
+    host.file_users.note(task, &host.supervisor);
     for mount in mounts(task).filter(|it| !it.readonly) {
         let Mount { source, target, .. } = mount.clone();
-        tokio::task::spawn_blocking(move || writers::watch(source.as_ref(), target.as_ref(), &[]));
+        let report = host.file_users.save_report(&source, task);
+        tokio::task::spawn_blocking(move || {
+            writers::watch(source.as_ref(), target.as_ref(), &[]);
+            writers::subscribe(source.as_ref(), report)
+        });
     }
-}
-
-fn warning(
-    host: &Host,
-    missed: &[String],
-    restored: &[(&str, String)],
-    replaced: &[String],
-) -> Option<String> {
-    let node = || host.engine.describe_host().hostname;
-    let mut parts = Vec::new();
-    if !missed.is_empty() {
-        let paths = list(missed.iter().map(String::as_str));
-        parts.push(format!(
-            "{NOT_COPIED}, because {} has its own data there: {paths}",
-            node()
-        ));
-    } else if !restored.is_empty() {
-        parts.push(format!(
-            "until the next deployment, the task has the old version of {} instead of the edited one on {}, and writes to {}",
-            list(restored.iter().map(|it| it.0)), node(), list(restored.iter().map(|it| it.1.as_str()))
-        ));
-    }
-    if !replaced.is_empty() {
-        parts.push(format!(
-            "a container has written to a file after your edit replaced it: merge {} on {}, and delete it",
-            list(replaced.iter().map(String::as_str)), node()
-        ));
-    }
-    (!parts.is_empty()).then(|| parts.join("; "))
 }
 
 /// Adds the task's warning to its exit code, if it may have failed because it lacks the project's files.
@@ -194,12 +160,7 @@ pub(super) fn explain_exit(error: &mut TaskError, warning: Option<&str>) {
 
 /// Gives the mounts for which [`copy`] has made a private copy that source.
 pub(super) fn mount_private_copies(host: &Host, task: &str, spec: &mut ContainerSpec) {
-    let targets = Vec::from_iter(spec.secrets.iter().filter_map(mount_target));
-    for mount in spec
-        .mounts
-        .iter_mut()
-        .filter(|it| targets.contains(&it.target.as_str()))
-    {
+    for mount in &mut spec.mounts {
         let private = private_path(host, task, &mount.target);
         if private.exists() {
             mount.source = private.display().to_string();
@@ -216,6 +177,14 @@ pub(super) fn remove_private_copies(host: &Host, task: &str) {
 
 fn file_name(text: &str) -> String {
     skep_image::digest_of(text.as_bytes()).replace("sha256:", "")
+}
+
+fn snapshot(host: &Host, label: &ProjectSnapshot, mount: &Mount) -> Snapshot {
+    let all = host.engine.config().data_root.join("project-snapshots");
+    Snapshot {
+        dir: all.join(file_name(&format!("{}:{}", label.service, mount.source))),
+        id: label.id,
+    }
 }
 
 fn task_dir(host: &Host, task: &str) -> PathBuf {

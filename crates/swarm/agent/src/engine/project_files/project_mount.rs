@@ -7,10 +7,12 @@ use std::path::{Path, PathBuf};
 
 use parking_lot::Mutex;
 use skep_objects::project_files::Entry;
+use tracing::warn;
 
 use super::copier::{Copier, read, read_text};
 use super::history::Writer;
 use super::restored_file::{Content, RestoredFile, saved_edit};
+use super::snapshot::{Snapshot, read_source};
 use super::versions::Time;
 use super::writers::{note_moved_back, watch, with_history};
 use super::{COPY_TIMEOUT, Scope};
@@ -42,6 +44,8 @@ pub(super) enum Outcome {
     Restored(PathBuf),
     /// A container has changed the restored file, so the user's edit was moved to this path.
     EditSaved(PathBuf),
+    /// The node lacks the [`Snapshot`] for a rollback, so the task gets the source as it is.
+    NoSnapshot,
 }
 
 impl ProjectMount {
@@ -84,12 +88,33 @@ impl ProjectMount {
         Ok(saved.map_or(Outcome::Copied(kept), Outcome::EditSaved))
     }
 
-    /// For a mount without project files, such as Docker's CLI deploys: it must not miss what was written to a restored file.
-    pub(super) fn end_rollback(&self) -> Result<Outcome> {
+    /// For a mount without project files, such as Docker's CLI deploys. Takes its snapshot, or restores that in a rollback.
+    pub(super) fn use_source(&self, snapshot: Option<&Snapshot>, scope: Scope) -> Result<Outcome> {
+        if self.is_rollback
+            && let Some(snapshot) = snapshot
+            && let Some(entry) = snapshot.load()?
+        {
+            return self.copy(&entry, scope);
+        }
+        if scope == Scope::Missing {
+            return Ok(Outcome::Copied(Vec::new()));
+        }
         let _turn = COPYING
             .try_lock_for(COPY_TIMEOUT)
             .ok_or(ErrorKind::TimedOut)?;
-        let outcome = self.update_restored(&Entry::default())?;
+        // The task must not miss what was written to a restored file.
+        let mut outcome = self.update_restored(&Entry::default())?;
+        if self.is_rollback {
+            let is_data = matches!(read_source(self), Ok(None));
+            outcome = outcome.or((!is_data).then_some(Outcome::NoSnapshot));
+        } else if let Some(snapshot) = snapshot {
+            // The task does not need it. A rollback reports that it is missing.
+            let entry = snapshot.take_once(self).unwrap_or_else(|error| {
+                warn!(%error, path = %self.source.display(), "taking a snapshot of project files failed");
+                None
+            });
+            self.writer_since(&entry.unwrap_or_default());
+        }
         Ok(outcome.unwrap_or(Outcome::Copied(Vec::new())))
     }
 
@@ -167,7 +192,7 @@ impl ProjectMount {
 }
 
 /// Only root may enter it.
-fn create_parent(path: &Path) -> Result<()> {
+pub(super) fn create_parent(path: &Path) -> Result<()> {
     let parent = path.parent().ok_or(ErrorKind::InvalidInput)?;
     DirBuilder::new().recursive(true).mode(0o700).create(parent)
 }

@@ -1,13 +1,14 @@
 //! Restores shared project files after a hook or job has failed, because running tasks would keep its version.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 use skep_objects::swarmkit::Task;
-use skep_supervisor::Degradation;
+use skep_supervisor::{Degradation, Supervisor};
 use tracing::warn;
 
+use super::replaced_file::SaveReport;
 use super::{Host, Scope, copy, mounts};
 use crate::dependencies::Dependencies;
 
@@ -20,16 +21,18 @@ struct User {
     task: Arc<Task>,
     /// While it has the files of a failed job.
     problem: Option<Degradation>,
+    save_report: Arc<SaveReport>,
 }
 
 impl Users {
-    pub(in crate::engine) fn note(&self, task: &Arc<Task>) {
+    pub(in crate::engine) fn note(&self, task: &Arc<Task>, supervisor: &Supervisor) {
         self.forget(task);
         let mut all = self.0.lock();
         for source in sources(task).filter(|_| task.job_iteration.is_none()) {
             all.entry(source.clone()).or_default().push(User {
                 task: Arc::clone(task),
                 problem: None,
+                save_report: Arc::new(SaveReport::new(supervisor, &task.id)),
             });
         }
     }
@@ -41,6 +44,18 @@ impl Users {
             others.retain(|it| it.task.id != task.id);
             all.extend((!others.is_empty()).then(|| (source.clone(), others)));
         }
+    }
+
+    /// The report is dropped when the task stops, which removes its problem from the doctor.
+    pub(super) fn save_report(&self, source: &str, task: &Task) -> Weak<SaveReport> {
+        let all = self.0.lock();
+        let user = all
+            .get(source)
+            .into_iter()
+            .flatten()
+            .find(|it| it.task.id == task.id);
+        user.map(|it| Arc::downgrade(&it.save_report))
+            .unwrap_or_default()
     }
 
     fn newest(&self, source: &str) -> Option<Arc<Task>> {

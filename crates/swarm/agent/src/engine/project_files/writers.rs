@@ -9,7 +9,7 @@ use std::io::Read as _;
 use std::os::fd::{AsFd as _, AsRawFd as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::LazyLock;
+use std::sync::{LazyLock, Weak};
 use std::time::{Duration, Instant, SystemTime};
 
 use nix::errno::Errno;
@@ -25,7 +25,7 @@ use tracing::warn;
 
 use super::copier::read_text;
 use super::history::{History, MAX_SNAPSHOT_BYTES, Writer};
-use super::replaced_file;
+use super::replaced_file::{self, SaveReport};
 use super::restored_file::{Content, RestoredFile};
 
 /// Events are read at once, as long as that takes 1 % of a core. During a pause, the kernel merges those of a busy file.
@@ -56,6 +56,8 @@ struct Source {
     /// A container has the file at the same path as the node.
     is_ambiguous: bool,
     last_write: Option<Write>,
+    /// The last write to a replaced inode was not saved, and no task has reported that.
+    is_unsaved: bool,
     history: History,
 }
 
@@ -82,6 +84,8 @@ struct Inode {
     digest: Option<String>,
     saved_at: Option<PathBuf>,
     has_failed: bool,
+    /// Of the tasks that have mounted it.
+    reports: Vec<Weak<SaveReport>>,
 }
 
 impl Inode {
@@ -94,11 +98,16 @@ impl Inode {
             self.saved_at = replaced_file::new_path(&self.source);
             warn!(path = %self.source.display(), "a container writes to a project file that was replaced");
         }
-        if let Some(to) = &self.saved_at
-            && let Err(error) = replaced_file::save(file, to)
-            && !std::mem::replace(&mut self.has_failed, true)
-        {
+        let Some(to) = &self.saved_at else { return };
+        let failure = replaced_file::save(file, to).err();
+        if std::mem::replace(&mut self.has_failed, failure.is_some()) == failure.is_some() {
+            return;
+        }
+        if let Some(error) = &failure {
             warn!(%error, path = %to.display(), "saving a replaced project file failed");
+        }
+        for report in self.reports.iter().filter_map(Weak::upgrade) {
+            report.set(&self.source, failure.as_ref());
         }
     }
 }
@@ -156,6 +165,7 @@ impl Files {
             inode.digest.clone_from(&write.digest);
         } else if writer != Writer::Host && meta.len() > 0 {
             inode.save(&link);
+            source.is_unsaved = inode.has_failed;
         }
         let history = &mut source.history;
         // Some programs write their configuration back as it was.
@@ -236,6 +246,11 @@ pub(super) fn watch(source: &Path, target: &Path, old: &[u8]) -> Option<Writer> 
     events
         .mark(MarkFlags::FAN_MARK_ADD, mask, AT_FDCWD, Some(&path))
         .ok()?;
+    let reports = files
+        .by_inode
+        .remove(&inode)
+        .map(|it| it.reports)
+        .unwrap_or_default();
     files.by_inode.insert(
         inode,
         Inode {
@@ -243,6 +258,7 @@ pub(super) fn watch(source: &Path, target: &Path, old: &[u8]) -> Option<Writer> 
             digest,
             saved_at: None,
             has_failed: false,
+            reports,
         },
     );
     let new = Source {
@@ -262,6 +278,17 @@ pub(super) fn watch(source: &Path, target: &Path, old: &[u8]) -> Option<Writer> 
     }
     source.history.add_start(old, now);
     source.history.writer_since(old)
+}
+
+/// Call it after [`watch`]. Returns, only once, whether a write of an earlier task was not saved.
+pub(super) fn subscribe(source: &Path, report: Weak<SaveReport>) -> Option<bool> {
+    let path = source.canonicalize().ok()?;
+    let files = &mut *FILES.try_lock_for(super::COPY_TIMEOUT)?;
+    let source = files.by_path.get_mut(&path)?;
+    let reports = &mut files.by_inode.get_mut(&source.inode)?.reports;
+    reports.retain(|it| it.strong_count() > 0 && !it.ptr_eq(&report));
+    reports.push(report);
+    Some(std::mem::take(&mut source.is_unsaved))
 }
 
 /// Records how the content that [`watch`] has just seen came from the restored version, which a restarted daemon has not watched.

@@ -4,6 +4,7 @@ use std::mem::discriminant;
 
 use prost_types::Timestamp;
 use skep_objects::jobs::{UNRESOLVED_MESSAGE, UpdateKind};
+use skep_objects::project_snapshot;
 use skep_objects::swarmkit::{
     JobStatus, Service, ServiceSpec, UpdateServiceRequest, UpdateServiceResponse, UpdateStatus,
     Version, update_service_request::Rollback, update_status::UpdateState,
@@ -116,6 +117,7 @@ fn roll_back(service: &mut Service, now: Timestamp) -> Answer<()> {
             let text = format!("service {} does not have a previous spec", service.id);
             return Err(ControlError::Precondition(text));
         };
+        let previous = project_snapshot::rolled_back(previous, service.spec.as_ref());
         service.previous_spec = service.spec.replace(previous);
         std::mem::swap(
             &mut service.spec_version,

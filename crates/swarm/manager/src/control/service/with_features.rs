@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use skep_objects::project_snapshot;
 use skep_objects::swarmkit::{
     CreateServiceRequest, CreateServiceResponse, GetServiceRequest, GetServiceResponse,
     ListServicesRequest, ListServicesResponse, Service, Task, UpdateServiceRequest,
@@ -28,11 +29,19 @@ pub fn create(
 pub fn update(
     tx: &mut Tx,
     features: &LeaderServices,
-    request: UpdateServiceRequest,
+    mut request: UpdateServiceRequest,
 ) -> Answer<UpdateServiceResponse> {
     let Some(stored) = tx.service(&request.service_id).cloned() else {
         return super::update(tx, request);
     };
+    if let Some((new, old)) = request.spec.as_mut().zip(stored.spec.as_ref()) {
+        let now = tx.now();
+        project_snapshot::label_update(
+            new,
+            old,
+            now.seconds * 1000 + i64::from(now.nanos / 1_000_000),
+        );
+    }
     let mut is_intercepted = false;
     for feature in features.iter() {
         is_intercepted =

@@ -12,6 +12,7 @@ mod trace;
 use std::time::Duration;
 
 use skep_objects::jobs::UpdateKind;
+use skep_objects::project_snapshot;
 use skep_objects::swarmkit::{
     Service, Task, UpdateConfig, UpdateStatus, Version,
     update_config::{FailureAction, UpdateOrder},
@@ -284,7 +285,9 @@ fn fail(
             .as_ref()
             .and_then(|status| status.started_at);
         let (state, message, started_at) = if rolls_back {
-            service.spec = service.previous_spec.take();
+            let previous = service.previous_spec.take();
+            service.spec =
+                previous.map(|it| project_snapshot::rolled_back(it, service.spec.as_ref()));
             service.spec_version = service.previous_spec_version.take();
             (
                 UpdateState::RollbackStarted,

@@ -10,7 +10,9 @@ use std::path::Path;
 use base64::Engine as _;
 use serde_json::{Value, json};
 use skep_objects::local_data::is_data_path;
-use skep_objects::project_files::{Entry, MAX_BYTES, PREFIX, READ_ONLY_MODE, WRITABLE};
+use skep_objects::project_files::{
+    Entry, MAX_BYTES, MAX_DEPTH, MAX_ENTRIES, PREFIX, READ_ONLY_MODE, WRITABLE,
+};
 
 use super::{current, is_enabled, short_hash};
 use crate::cmd::objects::text;
@@ -19,9 +21,6 @@ use crate::compose::{Dialect, NAMESPACE_LABEL, Stack};
 use crate::error::{CliError, io_text};
 
 const SECRETS: &str = "/TaskTemplate/ContainerSpec/Secrets";
-const MAX_ENTRIES: usize = 1000;
-/// Within the nesting that protobuf decodes.
-const MAX_DEPTH: usize = 32;
 
 /// What has been read of one source.
 #[derive(Default)]

@@ -1,0 +1,69 @@
+//! Turns what has happened to a task's project files into its warning.
+
+use skep_objects::problems::list;
+use skep_objects::project_files::NOT_COPIED;
+use tracing::warn;
+
+use super::project_mount::Outcome;
+
+/// Each is a list of paths.
+#[derive(Default)]
+pub(super) struct Findings {
+    missed: Vec<String>,
+    /// The source, and the restored file.
+    restored: Vec<(String, String)>,
+    without_snapshot: Vec<String>,
+    /// Saved copies of replaced files.
+    pub replaced: Vec<String>,
+    /// Replaced files whose last write was not saved.
+    pub unsaved: Vec<String>,
+}
+
+impl Findings {
+    pub(super) fn add(&mut self, source: &str, outcome: Outcome) {
+        match outcome {
+            Outcome::Copied(kept) => {
+                for path in kept {
+                    warn!(path = %path.display(), "a project file was not copied, because this node has its own data there");
+                    self.missed.push(path.display().to_string());
+                }
+            }
+            Outcome::Restored(path) => self.restored.push((source.to_owned(), path.display().to_string())),
+            // It comes first, because a long list is cut, and the leader fails the release for this text.
+            Outcome::EditSaved(path) => self.missed.insert(0, format!(
+                "{source} (a container has changed it since the rollback; merge your edit from {})", path.display()
+            )),
+            Outcome::NoSnapshot => self.without_snapshot.push(source.to_owned()),
+        }
+    }
+
+    pub(super) fn warning(&self, node: impl Fn() -> String) -> Option<String> {
+        let paths =
+            |all: &[String]| (!all.is_empty()).then(|| list(all.iter().map(String::as_str)));
+        let mut parts = Vec::new();
+        if let Some(missed) = paths(&self.missed) {
+            parts.push(format!(
+                "{NOT_COPIED}, because {} has its own data there: {missed}",
+                node()
+            ));
+        } else if !self.restored.is_empty() {
+            parts.push(format!(
+                "until the next deployment, the task has the old version of {} instead of the edited one on {}, and writes to {}",
+                list(self.restored.iter().map(|it| it.0.as_str())), node(), list(self.restored.iter().map(|it| it.1.as_str()))
+            ));
+        }
+        parts.extend(paths(&self.without_snapshot).map(|it| {
+            format!(
+                "{it} was not rolled back, because {} has no snapshot from Docker's deployment",
+                node()
+            )
+        }));
+        parts.extend(paths(&self.replaced).map(|it| format!(
+            "a container has written to a file after your edit replaced it: merge {it} on {}, and delete it", node()
+        )));
+        parts.extend(paths(&self.unsaved).map(|it| format!(
+            "a container has written to {it} on {} after it was replaced, and that could not be saved", node()
+        )));
+        (!parts.is_empty()).then(|| parts.join("; "))
+    }
+}
