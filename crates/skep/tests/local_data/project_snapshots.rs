@@ -6,7 +6,7 @@ use skep_testkit::{Cluster, ClusterBuilder, Output, database, eventually};
 
 use super::compose::start_with_own_project;
 use super::project_files::{ON_HOST2, deploy_with_conf, in_app, mounted_conf};
-use super::{containers, docker, skep};
+use super::{add_load, containers, docker, skep};
 
 fn edit_and_command(cluster: &Cluster, content: &str, flags: &str) -> String {
     let project = cluster.dir().join("project");
@@ -104,4 +104,27 @@ fn a_copy_on_another_machine_is_restored_beside_its_data() {
         in_app(&cluster.hosts[1], "cat /conf/app /conf/rows").stdout,
         "first1"
     );
+}
+
+#[test]
+fn tasks_stay_with_their_snapshot_and_a_rollback_without_one_fails() {
+    let cluster = after_both_clients(Cluster::standard(), "./conf:/conf:ro", "replicas: 1");
+    let manager = &cluster.hosts[0];
+    let index = cluster
+        .hosts
+        .iter()
+        .position(|it| !containers(it, "shop_app").is_empty())
+        .unwrap();
+    let host = &cluster.hosts[index];
+    add_load(&cluster, index);
+    roll_back_a_bad_edit(&cluster);
+    assert_eq!(mounted_conf(host), "second");
+
+    skep(
+        manager,
+        &format!("node update --availability pause {}", host.name),
+    );
+    let error = deploy(&cluster, "invalid", "--atomic").refused();
+    assert!(error.contains("has no snapshot"), "{error}");
+    assert!(!error.contains("It was rolled back."), "{error}");
 }

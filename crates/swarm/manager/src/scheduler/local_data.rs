@@ -7,6 +7,7 @@ use std::time::Duration;
 use skep_lease::replica_set::mounts;
 use skep_objects::bound_ports;
 use skep_objects::problems::VOLUME_IN_USE;
+use skep_objects::project_snapshot::ProjectSnapshot;
 use skep_objects::swarmkit::node_spec::Availability;
 use skep_objects::swarmkit::{Node, Task, TaskState};
 use skep_objects::timestamp::unix_nanos;
@@ -52,7 +53,7 @@ impl Scheduler {
                 continue;
             };
             let Some(slot) = DataSlot::of_task(pass.tx, &task) else {
-                match self.place_at_ports(&task, pass)? {
+                match self.place_at_last_node(&task, pass)? {
                     true => self.forget(key, &task),
                     false => free.push(id),
                 }
@@ -94,7 +95,7 @@ impl Scheduler {
         };
         let is_allowed = |node: &Node| needs.kind.meets_constraints(node);
         match decide(pass.tx, slot, task, &is_allowed, pass.now)? {
-            Decision::Anywhere => self.place_at_ports(task, pass),
+            Decision::Anywhere => self.place_at_last_node(task, pass),
             Decision::Wait(why, time) => {
                 let due = (time != Duration::MAX).then(|| pass.now.monotonic + time);
                 self.data_waiters.deadline =
@@ -109,10 +110,11 @@ impl Scheduler {
         }
     }
 
-    /// A program on the host may use a port that is bound to an address, so the slot prefers the node on which it last ran.
-    fn place_at_ports(&mut self, task: &Task, pass: &mut Pass<'_>) -> Result<bool, TxError> {
-        if bound_ports::of(task.spec.as_deref()).is_empty() || has_replicated_volume(pass.tx, task)
-        {
+    /// A slot prefers the node on which it last ran if a program there may use its bound port, or for a snapshot of its files.
+    fn place_at_last_node(&mut self, task: &Task, pass: &mut Pass<'_>) -> Result<bool, TxError> {
+        let stays =
+            !bound_ports::of(task.spec.as_deref()).is_empty() || needs_snapshot(pass.tx, task);
+        if !stays || has_replicated_volume(pass.tx, task) {
             return Ok(false);
         }
         let earlier = Vec::from_iter(pass.tx.tasks_by_slot(&task.service_id, task.slot).cloned());
@@ -291,6 +293,22 @@ fn has_replicated_volume(view: &View, task: &Task) -> bool {
     mounts(task.spec.as_deref())
         .iter()
         .any(|it| named(view, &it.source).is_some())
+}
+
+/// Whether the task, or a rollback of it, restores a snapshot. Only the nodes that ran Docker's deployment have one.
+fn needs_snapshot(view: &View, task: &Task) -> bool {
+    let container = task.spec.as_ref().and_then(|it| it.container_spec());
+    let Some(snapshot) = container.and_then(ProjectSnapshot::of_container) else {
+        let previous = view
+            .service(&task.service_id)
+            .and_then(|it| it.previous_spec.as_ref());
+        return previous.and_then(ProjectSnapshot::of).is_some();
+    };
+    // The slot may have left that node, and then fails for lack of the snapshot.
+    let has_failed =
+        |it: &Arc<Task>| it.spec == task.spec && it.observed_state() == TaskState::Failed;
+    snapshot.is_restored
+        && !last_placed(view.tasks_by_slot(&task.service_id, task.slot)).is_some_and(has_failed)
 }
 
 fn last_placed<'a>(tasks: impl Iterator<Item = &'a Arc<Task>>) -> Option<&'a Arc<Task>> {

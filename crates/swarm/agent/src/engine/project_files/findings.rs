@@ -40,7 +40,13 @@ impl Findings {
     pub(super) fn warning(&self, node: impl Fn() -> String) -> Option<String> {
         let paths =
             |all: &[String]| (!all.is_empty()).then(|| list(all.iter().map(String::as_str)));
-        let mut parts = Vec::new();
+        // The leader fails a rollback if a warning starts with `NOT_COPIED`.
+        let mut parts = Vec::from_iter(paths(&self.without_snapshot).map(|it| {
+            format!(
+                "{NOT_COPIED}, because {} has no snapshot from Docker's deployment: {it}",
+                node()
+            )
+        }));
         if let Some(missed) = paths(&self.missed) {
             parts.push(format!(
                 "{NOT_COPIED}, because {} has its own data there: {missed}",
@@ -52,12 +58,6 @@ impl Findings {
                 list(self.restored.iter().map(|it| it.0.as_str())), node(), list(self.restored.iter().map(|it| it.1.as_str()))
             ));
         }
-        parts.extend(paths(&self.without_snapshot).map(|it| {
-            format!(
-                "{it} was not rolled back, because {} has no snapshot from Docker's deployment",
-                node()
-            )
-        }));
         parts.extend(paths(&self.replaced).map(|it| format!(
             "a container has written to a file after your edit replaced it: merge {it} on {}, and delete it", node()
         )));
