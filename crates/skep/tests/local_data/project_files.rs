@@ -259,6 +259,8 @@ fn a_rollback_tells_configuration_from_data_across_restarts_of_the_daemon() {
         );
         skep(&cluster.hosts[0], &job);
     };
+    in_app(&cluster.hosts[1], "printf + >>/conf/app").ok();
+    restart(&mut cluster);
     restart(&mut cluster);
     in_app(&cluster.hosts[1], "printf 2 >>/rows").ok();
     // As git does, the edit replaces the file.
@@ -266,10 +268,10 @@ fn a_rollback_tells_configuration_from_data_across_restarts_of_the_daemon() {
     deploy_with_conf(&cluster, mounts, ON_HOST2, "invalid").refused();
     skep(&cluster.hosts[0], "stack rollback shop");
     let script = "printf 3 >>/rows && cat /conf/app /rows";
-    assert_eq!(in_app(&cluster.hosts[1], script).stdout, "good123");
+    assert_eq!(in_app(&cluster.hosts[1], script).stdout, "good+123");
     restart(&mut cluster);
     skep(&cluster.hosts[0], "service update -q --force shop_app");
-    assert_eq!(in_app(&cluster.hosts[1], script).stdout, "good1233");
+    assert_eq!(in_app(&cluster.hosts[1], script).stdout, "good+1233");
 }
 
 #[test]

@@ -6,7 +6,7 @@ use skep_testkit::{Cluster, ClusterBuilder, Output, database, eventually};
 
 use super::compose::start_with_own_project;
 use super::project_files::{ON_HOST2, deploy_with_conf, in_app, mounted_conf};
-use super::{add_load, containers, docker, skep};
+use super::{add_load, await_containers, containers, docker, skep};
 
 fn edit_and_command(cluster: &Cluster, content: &str, flags: &str) -> String {
     let project = cluster.dir().join("project");
@@ -120,6 +120,21 @@ fn tasks_stay_with_their_snapshot_and_a_rollback_without_one_fails() {
     roll_back_a_bad_edit(&cluster);
     assert_eq!(mounted_conf(host), "second");
 
+    let file = cluster.dir().join("project/compose.yml");
+    let elsewhere = format!(
+        "placement: {{constraints: [node.hostname != {}]}}",
+        host.name
+    );
+    fs::write(
+        &file,
+        fs::read_to_string(&file)
+            .unwrap()
+            .replace("replicas: 1", &elsewhere),
+    )
+    .unwrap();
+    roll_back_a_bad_edit(&cluster);
+    assert_eq!(mounted_conf(host), "second");
+
     skep(
         manager,
         &format!("node update --availability pause {}", host.name),
@@ -127,4 +142,29 @@ fn tasks_stay_with_their_snapshot_and_a_rollback_without_one_fails() {
     let error = deploy(&cluster, "invalid", "--atomic").refused();
     assert!(error.contains("has no snapshot"), "{error}");
     assert!(!error.contains("It was rolled back."), "{error}");
+}
+
+#[test]
+fn a_rollback_restores_the_files_of_the_last_stable_task() {
+    let cluster = after_both_clients(Cluster::standard(), "./conf:/conf:ro", ON_HOST2);
+    let host = &cluster.hosts[1];
+    let restart_with = |content| {
+        fs::write(cluster.dir().join("project/conf/app"), content).unwrap();
+        docker(host, &format!("kill {}", containers(host, "shop_app")[0]));
+    };
+    restart_with("third");
+    await_containers(host, "shop_app", 1);
+    in_app(host, "sleep 8").ok();
+    restart_with("invalid");
+    eventually("a task has failed with the edit", || {
+        let tasks = docker(&cluster.hosts[0], "service ps --no-trunc shop_app");
+        tasks
+            .contains("non-zero exit (1)")
+            .then_some(())
+            .ok_or(tasks)
+    });
+    // A stack's rollback would skip Docker's deployment, because that is no longer running.
+    deploy(&cluster, "invalid", "--detach=false").refused();
+    skep(&cluster.hosts[0], "service rollback -q shop_app");
+    assert_eq!(mounted_conf(host), "third");
 }

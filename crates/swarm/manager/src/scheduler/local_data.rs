@@ -7,6 +7,7 @@ use std::time::Duration;
 use skep_lease::replica_set::mounts;
 use skep_objects::bound_ports;
 use skep_objects::problems::VOLUME_IN_USE;
+use skep_objects::project_files::NOT_COPIED;
 use skep_objects::project_snapshot::ProjectSnapshot;
 use skep_objects::swarmkit::node_spec::Availability;
 use skep_objects::swarmkit::{Node, Task, TaskState};
@@ -118,7 +119,9 @@ impl Scheduler {
             return Ok(false);
         }
         let earlier = Vec::from_iter(pass.tx.tasks_by_slot(&task.service_id, task.slot).cloned());
-        let last = last_placed(earlier.iter().filter(|it| !has_never_run(it)));
+        let have_run = || earlier.iter().filter(|it| !has_never_run(it));
+        let last = last_placed(have_run().filter(|it| had_snapshot_for(it, task)))
+            .or_else(|| last_placed(have_run()));
         // A rollback returns to the node that has rejected the update.
         let alike = earlier.iter().filter(|it| it.spec == task.spec);
         let Some(last) = last.filter(|it| !was_rejected(alike, &it.node_id)) else {
@@ -295,10 +298,25 @@ fn has_replicated_volume(view: &View, task: &Task) -> bool {
         .any(|it| named(view, &it.source).is_some())
 }
 
+fn snapshot_of(task: &Task) -> Option<ProjectSnapshot> {
+    ProjectSnapshot::of_container(task.spec.as_ref()?.container_spec()?)
+}
+
+/// Whether the earlier task has taken or restored the snapshot that this one names.
+fn had_snapshot_for(earlier: &Task, task: &Task) -> bool {
+    let had_files = earlier
+        .status
+        .as_ref()
+        .is_none_or(|it| !it.err.contains(NOT_COPIED));
+    had_files
+        && snapshot_of(earlier)
+            .zip(snapshot_of(task))
+            .is_some_and(|(had, wanted)| had.id == wanted.id)
+}
+
 /// Whether the task, or a rollback of it, restores a snapshot. Only the nodes that ran Docker's deployment have one.
 fn needs_snapshot(view: &View, task: &Task) -> bool {
-    let container = task.spec.as_ref().and_then(|it| it.container_spec());
-    let Some(snapshot) = container.and_then(ProjectSnapshot::of_container) else {
+    let Some(snapshot) = snapshot_of(task) else {
         let previous = view
             .service(&task.service_id)
             .and_then(|it| it.previous_spec.as_ref());

@@ -279,6 +279,7 @@ impl Controller for EngineController {
             let seen = tokio::select! {
                 seen = status.wait_for(changed) => seen.map(|it| it.clone()),
                 () = self.late_listener(now.pid) => return Err(TaskError::Changed),
+                never = project_files::confirm_snapshots(&self.host, self.task()) => match never {},
             };
             match seen {
                 Ok(seen) if decided(&seen) => break seen,

@@ -43,6 +43,8 @@ struct Version {
     digest: String,
     writer: Writer,
     changes: usize,
+    /// A write that may not be a container's was seen.
+    is_edited: bool,
 }
 
 /// Its lists have the oldest first.
@@ -58,6 +60,27 @@ pub(super) struct History {
 }
 
 impl History {
+    /// After a restart of the daemon. What was written to these versions before it is never undone.
+    pub(super) fn resume(unedited: &[String]) -> Self {
+        let version = |digest: &String| Version {
+            digest: digest.clone(),
+            writer: Writer::Mixed,
+            changes: 0,
+            is_edited: false,
+        };
+        Self {
+            versions: unedited.iter().map(version).collect(),
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn unedited(&self) -> impl Iterator<Item = &String> + Clone {
+        self.versions
+            .iter()
+            .filter(|it| !it.is_edited)
+            .map(|it| &it.digest)
+    }
+
     /// The digest of the last version, if nobody has written since.
     pub(super) fn unchanged_digest(&self) -> Option<&str> {
         let last = self.versions.last()?;
@@ -88,6 +111,7 @@ impl History {
         self.since_start = self.since_start.and(writer);
         for version in &mut self.versions {
             version.writer = version.writer.and(writer);
+            version.is_edited |= writer != Writer::Container;
             version.changes += usize::from(!is_continued);
         }
     }
@@ -116,6 +140,7 @@ impl History {
             digest,
             writer: Writer::Nobody,
             changes: 0,
+            is_edited: false,
         });
         self.versions
             .drain(..self.versions.len().saturating_sub(MAX_VERSIONS));
@@ -159,6 +184,8 @@ impl History {
 
     fn version(&self, content: &[u8]) -> Option<&Version> {
         let digest = digest_of(content);
-        self.versions.iter().find(|it| it.digest == digest)
+        let found = self.versions.iter().find(|it| it.digest == digest);
+        // A resumed version only serves to undo later edits.
+        found.filter(|it| it.is_edited || it.writer != Writer::Mixed)
     }
 }

@@ -12,10 +12,12 @@ mod project_mount;
 mod replaced_file;
 mod restored_file;
 mod snapshot;
+mod unedited;
 mod users;
 mod versions;
 mod writers;
 
+use std::convert::Infallible;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,6 +25,7 @@ use std::time::Duration;
 use skep_objects::project_files::{Entry, NOT_COPIED, RESTORED, WRITABLE, bind_mounts, flags};
 use skep_objects::project_snapshot::ProjectSnapshot;
 use skep_objects::swarmkit::{ContainerSpec, Mount, Task};
+use tracing::warn;
 
 use self::findings::Findings;
 use self::project_mount::ProjectMount;
@@ -82,7 +85,7 @@ pub(super) async fn copy(
             target: mount.target.clone().into(),
             private: private_path(host, &task.id, &mount.target),
             record,
-            markers: data_root.join("project-files"),
+            markers: markers_dir(host),
             is_writable: !mount.readonly,
             is_shared: !mount.readonly
                 || flags & WRITABLE != 0
@@ -90,7 +93,7 @@ pub(super) async fn copy(
             is_rollback,
             deployed_at: host.file_versions.deployed_at(task),
         };
-        let snapshot = label.map(|it| snapshot(host, it, mount));
+        let snapshot = label.map(|it| snapshot(host, task, it, mount));
         let report = host.file_users.save_report(&mount.source, task);
         let copying = tokio::task::spawn_blocking(move || {
             let outcome = match secret.as_ref().and_then(|it| it.spec.as_ref()) {
@@ -132,14 +135,30 @@ fn mounts(task: &Task) -> impl Iterator<Item = &Mount> {
     })
 }
 
+/// To be polled while the task runs. Once it is stable, a rollback restores the files with which it has started.
+pub(super) async fn confirm_snapshots(host: &Host, task: Arc<Task>) -> Infallible {
+    if let Some(label) = container_spec(&task).and_then(ProjectSnapshot::of_container) {
+        tokio::time::sleep(snapshot::STABLE_AFTER).await;
+        for snapshot in mounts(&task).map(|it| snapshot(host, &task, &label, it)) {
+            tokio::task::spawn_blocking(move || {
+                if let Err(error) = snapshot.confirm() {
+                    warn!(%error, path = %snapshot.dir.display(), "storing a snapshot of project files failed");
+                }
+            });
+        }
+    }
+    std::future::pending().await
+}
+
 /// Takes over a task that has run since before this daemon started.
 pub(super) fn inherit(host: &Host, task: &Arc<Task>) {
     host.file_users.note(task, &host.supervisor);
     for mount in mounts(task).filter(|it| !it.readonly) {
         let Mount { source, target, .. } = mount.clone();
         let report = host.file_users.save_report(&source, task);
+        let markers = markers_dir(host);
         tokio::task::spawn_blocking(move || {
-            writers::watch(source.as_ref(), target.as_ref(), &[]);
+            writers::watch(&markers, source.as_ref(), target.as_ref(), &[]);
             writers::subscribe(source.as_ref(), report)
         });
     }
@@ -179,12 +198,17 @@ fn file_name(text: &str) -> String {
     skep_image::digest_of(text.as_bytes()).replace("sha256:", "")
 }
 
-fn snapshot(host: &Host, label: &ProjectSnapshot, mount: &Mount) -> Snapshot {
+fn snapshot(host: &Host, task: &Task, label: &ProjectSnapshot, mount: &Mount) -> Snapshot {
     let all = host.engine.config().data_root.join("project-snapshots");
     Snapshot {
         dir: all.join(file_name(&format!("{}:{}", label.service, mount.source))),
         id: label.id,
+        of_task: private_path(host, &task.id, &mount.target).with_file_name("snapshot"),
     }
+}
+
+fn markers_dir(host: &Host) -> PathBuf {
+    host.engine.config().data_root.join("project-files")
 }
 
 fn task_dir(host: &Host, task: &str) -> PathBuf {

@@ -109,7 +109,7 @@ impl ProjectMount {
             outcome = outcome.or((!is_data).then_some(Outcome::NoSnapshot));
         } else if let Some(snapshot) = snapshot {
             // The task does not need it. A rollback reports that it is missing.
-            let entry = snapshot.take_once(self).unwrap_or_else(|error| {
+            let entry = snapshot.take(self).unwrap_or_else(|error| {
                 warn!(%error, path = %self.source.display(), "taking a snapshot of project files failed");
                 None
             });
@@ -176,7 +176,7 @@ impl ProjectMount {
     /// Also records the source's current version.
     fn writer_since(&self, version: &Entry) -> Option<Writer> {
         self.is_shared
-            .then(|| watch(&self.source, &self.target, &version.data))?
+            .then(|| watch(&self.markers, &self.source, &self.target, &version.data))?
     }
 
     fn link_private(&self, to: &Path) -> Result<()> {

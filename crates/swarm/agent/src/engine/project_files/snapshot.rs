@@ -3,6 +3,7 @@
 use std::fs;
 use std::io::{Error, ErrorKind, Result};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use rustix::fs::OFlags;
 use skep_files::Durability;
@@ -10,15 +11,24 @@ use skep_objects::project_files::{Entry, MAX_BYTES, MAX_DEPTH, MAX_ENTRIES};
 
 use super::copier::{is_own, open, path_of, read};
 use super::project_mount::{ProjectMount, create_parent};
+use super::restored_file::sync_parent;
 
 /// As many as a stack has releases.
 const KEPT: usize = 10;
+/// Docker's default for how long an update monitors a task.
+pub(super) const STABLE_AFTER: Duration = Duration::from_secs(5);
+/// From the last task that has run for [`STABLE_AFTER`].
+const STABLE: &str = "stable";
+/// From the last task that has started.
+const LATEST: &str = "latest";
 
-/// A packed [`Entry`] in the file `dir/id`.
+/// The files [`STABLE`] and [`LATEST`] in `dir/id`, each a packed [`Entry`].
 pub(super) struct Snapshot {
     /// Has the snapshots of one source for one service.
     pub dir: PathBuf,
     pub id: i64,
+    /// Has the files of one task until that is stable.
+    pub of_task: PathBuf,
 }
 
 impl Snapshot {
@@ -26,24 +36,36 @@ impl Snapshot {
         self.dir.join(id.to_string())
     }
 
+    /// Prefers the stable one, because a task may restart after a bad edit.
     pub(super) fn load(&self) -> Result<Option<Entry>> {
-        match fs::read(self.path(self.id)) {
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-            packed => Entry::unpack(&packed?).map(Some),
+        for name in [STABLE, LATEST] {
+            match fs::read(self.path(self.id).join(name)) {
+                Err(error) if error.kind() == ErrorKind::NotFound => {}
+                packed => return Entry::unpack(&packed?).map(Some),
+            }
+        }
+        Ok(None)
+    }
+
+    /// Makes the task's files the stable ones. A second call does nothing.
+    pub(super) fn confirm(&self) -> Result<()> {
+        let stable = self.path(self.id).join(STABLE);
+        match fs::rename(&self.of_task, &stable) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+            renamed => renamed.and_then(|()| sync_parent(&stable)),
         }
     }
 
-    /// The first one stays, because a task may restart after a bad edit. `None` if the source is missing or data.
-    pub(super) fn take_once(&self, mount: &ProjectMount) -> Result<Option<Entry>> {
-        if let Some(entry) = self.load()? {
-            return Ok(Some(entry));
-        }
+    /// `None` if the source is missing or data.
+    pub(super) fn take(&self, mount: &ProjectMount) -> Result<Option<Entry>> {
         let Some(entry) = read_source(mount)? else {
             return Ok(None);
         };
-        let path = self.path(self.id);
-        create_parent(&path)?;
-        skep_files::replace(&path, &entry.pack()?, 0o600, Durability::Full)?;
+        let packed = entry.pack()?;
+        for path in [&self.of_task, &self.path(self.id).join(LATEST)] {
+            create_parent(path)?;
+            skep_files::replace(path, &packed, 0o600, Durability::Full)?;
+        }
         let files = fs::read_dir(&self.dir)?.flatten();
         let mut others: Vec<i64> = files
             .filter_map(|it| it.file_name().to_str()?.parse().ok())
@@ -51,7 +73,7 @@ impl Snapshot {
             .collect();
         others.sort_unstable();
         for id in others.into_iter().rev().skip(KEPT - 1) {
-            fs::remove_file(self.path(id))?;
+            fs::remove_dir_all(self.path(id))?;
         }
         Ok(Some(entry))
     }
@@ -133,19 +155,27 @@ mod tests {
     }
 
     #[test]
-    fn the_first_content_of_each_of_the_newest_snapshots_stays() {
+    fn the_newest_snapshots_have_the_files_of_their_last_stable_task() {
         let root = tempfile::tempdir().unwrap();
         let mount = mount(root.path(), false);
         let snapshot = |id| Snapshot {
             dir: root.path().join("all"),
             id,
+            of_task: root.path().join("task/snapshot"),
         };
-        for id in 1..=12 {
-            for content in [&id.to_string(), "edited"] {
-                fs::write(&mount.source, content).unwrap();
-                snapshot(id).take_once(&mount).unwrap();
+        let start = |id, content: &str| {
+            fs::write(&mount.source, content).unwrap();
+            snapshot(id).take(&mount).unwrap();
+        };
+        for id in 1..=11 {
+            for content in ["first", &id.to_string()] {
+                start(id, content);
+                snapshot(id).confirm().unwrap();
             }
+            start(id, "invalid");
         }
+        start(12, "invalid");
+        start(12, "12");
         let contents = [2, 3, 12].map(|id| snapshot(id).load().unwrap().map(|it| it.data));
         assert_eq!(contents, [None, Some(b"3".to_vec()), Some(b"12".to_vec())]);
     }

@@ -27,6 +27,7 @@ use super::copier::read_text;
 use super::history::{History, MAX_SNAPSHOT_BYTES, Writer};
 use super::replaced_file::{self, SaveReport};
 use super::restored_file::{Content, RestoredFile};
+use super::unedited::UneditedVersions;
 
 /// Events are read at once, as long as that takes 1 % of a core. During a pause, the kernel merges those of a busy file.
 const PAUSE_PER_CPU_TIME: u32 = 100;
@@ -59,6 +60,23 @@ struct Source {
     /// The last write to a replaced inode was not saved, and no task has reported that.
     is_unsaved: bool,
     history: History,
+    unedited: UneditedVersions,
+}
+
+impl Source {
+    fn load(records: &Path, path: &Path, inode: (u64, u64)) -> Self {
+        let unedited = UneditedVersions::load(records, path, inode.1);
+        Self {
+            inode,
+            history: History::resume(unedited.digests()),
+            unedited,
+            ..Self::default()
+        }
+    }
+
+    fn store(&mut self) {
+        self.unedited.store(self.inode.1, self.history.unedited());
+    }
 }
 
 struct Write {
@@ -126,10 +144,10 @@ impl Files {
                 }
                 // Events were lost.
                 _ => {
-                    return self
-                        .by_path
-                        .values_mut()
-                        .for_each(|it| it.history.add_write(Writer::Mixed, None));
+                    return self.by_path.values_mut().for_each(|it| {
+                        it.history.add_write(Writer::Mixed, None);
+                        it.store();
+                    });
                 }
             }
         }
@@ -186,6 +204,7 @@ impl Files {
             // A restored file returns to the project with this write.
             history.add_write(writer.and(Writer::Host), None);
         }
+        source.store();
         Some(())
     }
 }
@@ -236,7 +255,7 @@ fn read_forever() {
 }
 
 /// Watches the source of a mount if it is a text file, and returns who has written to it since it had the content `old`.
-pub(super) fn watch(source: &Path, target: &Path, old: &[u8]) -> Option<Writer> {
+pub(super) fn watch(records: &Path, source: &Path, target: &Path, old: &[u8]) -> Option<Writer> {
     let path = source.canonicalize().ok()?;
     let digest = Some(digest_of(&read_text(&path)?));
     let (events, meta) = (EVENTS.as_ref()?, path.metadata().ok()?);
@@ -261,14 +280,10 @@ pub(super) fn watch(source: &Path, target: &Path, old: &[u8]) -> Option<Writer> 
             reports,
         },
     );
-    let new = Source {
-        inode,
-        ..Source::default()
-    };
     files
         .by_path
         .entry(path.clone())
-        .or_insert(new)
+        .or_insert_with(|| Source::load(records, &path, inode))
         .is_ambiguous |= path == target;
     files.read_events(events);
     let (source, now) = (files.by_path.get_mut(&path)?, read_text(&path)?);
@@ -277,6 +292,7 @@ pub(super) fn watch(source: &Path, target: &Path, old: &[u8]) -> Option<Writer> 
         source.history.add_write(Writer::Host, None);
     }
     source.history.add_start(old, now);
+    source.store();
     source.history.writer_since(old)
 }
 
@@ -320,7 +336,10 @@ pub(super) fn with_history<T>(
 ) -> Option<T> {
     let path = source.canonicalize().ok()?;
     let mut files = FILES.try_lock_for(super::COPY_TIMEOUT)?;
-    work(&mut files.by_path.get_mut(&path)?.history)
+    let source = files.by_path.get_mut(&path)?;
+    let result = work(&mut source.history);
+    source.store();
+    result
 }
 
 #[cfg(test)]
