@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{LEASE_DURATION, LEASE_GRACE, Lease, RENEW_INTERVAL, Request, STANDBY_TIMEOUT};
+use crate::{
+    Flushing, LEASE_DURATION, LEASE_GRACE, Lease, RENEW_INTERVAL, Request, STANDBY_TIMEOUT,
+};
 
 /// What a node keeps across restarts. It is on disk before the messages that came with it are sent.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -148,6 +150,18 @@ impl LeaseState {
         match grant.map(|grant| grant.asked + LEASE_DURATION) {
             Some(until) if now < until => Writing::Until(until),
             _ => Writing::Forbidden,
+        }
+    }
+
+    /// What the flushes of a synchronous volume wait for. `candidate` is a replica that has caught up, and is to become the
+    /// standby. A strict volume never flushes alone.
+    #[must_use]
+    pub fn flushing(&self, candidate: Option<&str>, is_strict: bool) -> Flushing {
+        match self.standby().map(|it| it.0).or(candidate) {
+            _ if !self.is_primary() => Flushing::Blocked,
+            Some(node) => Flushing::With(node.to_owned()),
+            None if is_strict => Flushing::Blocked,
+            None => Flushing::Alone,
         }
     }
 

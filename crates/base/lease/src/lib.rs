@@ -12,6 +12,7 @@
 //!
 //! - [`lease`]: what managers store, and who may change it how.
 //! - [`lease_state`]: one node's state machine for one lease.
+//! - [`flush_barrier`]: when a synchronous volume acknowledges a flush.
 //! - [`replica_set`]: the lease, and the nodes that store the volume. [`plan`] computes the next one.
 //! - [`group`]: the failover of a task's volumes, which is all or nothing.
 //! - [`conversion`]: between local and replicated volumes.
@@ -19,9 +20,11 @@
 //! - [`options`]: the driver's options, and [`status`]: the status that users see.
 //!
 //! **Invariants.** No clock, no I/O, no randomness: time is an argument. What [`LeaseState::saved`] says is on disk
-//! before a message leaves. `tests/sim` simulates thousands of failure scenarios and looks for two writers.
+//! before a message leaves. `tests/sim` simulates thousands of failure scenarios and looks for two writers
+//! and lost writes.
 
 pub mod conversion;
+pub mod flush_barrier;
 pub mod group;
 pub mod lease;
 pub mod lease_state;
@@ -32,6 +35,7 @@ pub mod replica_set;
 pub mod status;
 
 pub use conversion::{Conversion, ConversionKind, ConversionProgress};
+pub use flush_barrier::{FlushBarrier, Flushing};
 pub use lease::{Lease, Request};
 pub use lease_state::{LeaseState, Message, Saved, Writing};
 pub use options::{DRIVER, VolumeOptions};

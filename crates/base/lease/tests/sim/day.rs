@@ -9,10 +9,15 @@ use rand::{Rng as _, SeedableRng as _};
 use skep_lease::{Lease, LeaseState, Message, Request, Saved};
 
 use crate::sim::node::{Limit, Node};
+use crate::sim::volume::{Flush, History, Mode, Storage};
 
 pub const NODES: [&str; 3] = ["one", "two", "three"];
 /// How often a node's lease state ticks.
 const TICK: u64 = 200;
+
+pub fn index_of(node: &str) -> usize {
+    NODES.iter().position(|it| *it == node).unwrap()
+}
 
 fn ms(ms: u64) -> Duration {
     Duration::from_millis(ms)
@@ -47,6 +52,8 @@ pub enum Event {
     Tell,
     Return(usize),
     Fault,
+    Flush(Flush),
+    Confirm(Flush),
 }
 
 /// The faults to inject, and their rates.
@@ -55,10 +62,13 @@ pub struct Plan {
     pub loss: f64,
     pub late: f64,
     pub faults: bool,
+    /// Without one, only the lease is simulated.
+    pub mode: Option<Mode>,
 }
 
 pub struct Day {
-    rng: StdRng,
+    pub rng: StdRng,
+    pub history: History,
     pub plan: Plan,
     pub now: u64,
     pub queue: BinaryHeap<Reverse<(u64, u64, Event)>>,
@@ -83,10 +93,12 @@ impl Day {
             away: 0,
             is_off: false,
             writes: Limit::Over,
+            storage: Storage::default(),
         };
         let nodes: Vec<Node> = NODES.iter().map(node).collect();
         let mut day = Self {
             rng,
+            history: History::default(),
             plan,
             now: 0,
             queue: BinaryHeap::new(),
@@ -108,7 +120,7 @@ impl Day {
         day
     }
 
-    fn at(&mut self, time: u64, event: Event) {
+    pub fn at(&mut self, time: u64, event: Event) {
         self.count += 1;
         self.queue.push(Reverse((time, self.count, event)));
     }
@@ -118,12 +130,12 @@ impl Day {
         ms((self.now + 1000 * node as u64) * self.nodes[node].speed / 1000)
     }
 
-    fn is_cut(&self, one: usize, other: usize) -> bool {
+    pub fn is_cut(&self, one: usize, other: usize) -> bool {
         let link = (one.min(other), one.max(other));
         self.cut.get(&link).is_some_and(|until| self.now < *until)
     }
 
-    fn send(&mut self, from: usize, to: usize, event: &Event) {
+    pub fn send(&mut self, from: usize, to: usize, event: &Event) {
         let copies = if self.rng.random_bool(0.05) { 2 } else { 1 };
         for _ in 0..copies {
             if self.is_cut(from, to) || self.rng.random_bool(self.plan.loss) {
@@ -150,6 +162,7 @@ impl Day {
             self.now = time;
             self.play(event);
             self.check();
+            self.check_images();
         }
         self.now = until;
     }
@@ -227,6 +240,9 @@ impl Day {
                 self.nodes[node].is_off = false;
             }
             Event::Fault => self.fault(),
+            Event::Flush(it) if self.is_here(it.replica, &event) => self.receive_flush(it),
+            Event::Confirm(it) if self.is_here(it.primary, &event) => self.receive_confirmation(it),
+            Event::Flush(_) | Event::Confirm(_) => {}
         }
     }
 
@@ -257,9 +273,8 @@ impl Day {
         }
     }
 
-    fn tick(&mut self, node: usize) {
-        let clock = self.clock(node);
-        // Any other node that is up counts as a replica. The standby is preferred.
+    /// Any other node that is up. The standby is preferred.
+    fn any_replica(&self, node: usize) -> Option<String> {
         let standby = self.nodes[node]
             .lease_state
             .lease()
@@ -269,16 +284,32 @@ impl Day {
         let replica = standby
             .as_deref()
             .filter(|standby| others.contains(standby));
-        let replica = replica
+        replica
             .or_else(|| others.first().copied())
-            .map(str::to_owned);
+            .map(str::to_owned)
+    }
+
+    fn tick(&mut self, node: usize) {
+        let clock = self.clock(node);
+        let (replica, successor) = if self.plan.mode.is_some() {
+            self.run_task(node);
+            (self.replica_in_sync(node), self.replica_in_sync(node))
+        } else {
+            (
+                self.any_replica(node),
+                Some(NODES[(node + 1) % NODES.len()].to_owned()),
+            )
+        };
         let lease_state = &mut self.nodes[node].lease_state;
         let mut messages = lease_state.tick(replica.as_deref(), true, clock);
-        if self.plan.faults && lease_state.is_primary() && self.rng.random_bool(0.003) {
+        if self.plan.faults
+            && lease_state.is_primary()
+            && self.rng.random_bool(0.003)
+            && let Some(to) = successor
+        {
             // Writes stop before a handover.
             self.nodes[node].writes = Limit::Over;
-            let to = NODES[(node + 1) % NODES.len()];
-            messages.extend(self.nodes[node].lease_state.hand_over(to));
+            messages.extend(self.nodes[node].lease_state.hand_over(&to));
         } else if self.plan.faults && self.rng.random_bool(0.003) {
             messages.push(self.nodes[node].lease_state.take_back());
         }
@@ -294,7 +325,7 @@ impl Day {
         for message in messages {
             match message {
                 Message::Ask { to, epoch } => {
-                    let to = NODES.iter().position(|it| *it == to).unwrap();
+                    let to = index_of(&to);
                     let ask = Event::Ask {
                         from: node,
                         to,
@@ -336,33 +367,7 @@ impl Day {
     fn write(&mut self, node: usize) {
         let clock = self.clock(node);
         self.nodes[node].write(clock, self.now);
-    }
-
-    fn fault(&mut self) {
-        let node = self.rng.random_range(0..NODES.len());
-        let long = self.rng.random_range(10..20_000);
-        match self.rng.random_range(0..5) {
-            0 => {
-                self.nodes[node].away = self.now + long;
-                self.nodes[node].is_off = true;
-                self.nodes[node].writes = Limit::Over;
-                self.at(self.now + long, Event::Return(node));
-            }
-            1 if !self.nodes[node].is_off => {
-                // A paused node writes nothing. When it resumes, its watchdog checks the clock first.
-                self.nodes[node].away = self.now + long;
-            }
-            2 => self.managers_away = self.now + long,
-            _ => {
-                let other = self.rng.random_range(0..=NODES.len());
-                if other != node {
-                    let link = (node.min(other), node.max(other));
-                    self.cut.insert(link, self.now + long);
-                }
-            }
-        }
-        let next = self.rng.random_range(100..10_000);
-        self.at(self.now + next, Event::Fault);
+        self.set_barrier(node);
     }
 
     pub fn writers(&self) -> Vec<&'static str> {

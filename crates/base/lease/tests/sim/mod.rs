@@ -5,14 +5,16 @@
 //! commit a request late. `SKEP_SEED=n` replays one run, `SKEP_SEEDS=n` sets the number of runs.
 
 mod day;
+mod durability;
+mod faults;
 mod node;
-
-use std::cmp::Reverse;
+mod volume;
 
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
-use day::{Day, Event, NODES, Plan};
+use day::{Day, NODES, Plan, index_of};
+use volume::Mode;
 
 fn seeds() -> Vec<u64> {
     let number = |name: &str| {
@@ -27,29 +29,26 @@ fn seeds() -> Vec<u64> {
     }
 }
 
+fn faulty(seed: u64, mode: Option<Mode>) -> Plan {
+    let mut rng = StdRng::seed_from_u64(seed ^ 0xC0_FFEE);
+    Plan {
+        loss: rng.random_range(0.0..0.4),
+        late: rng.random_range(0.0..0.2),
+        faults: true,
+        mode,
+    }
+}
+
 #[test]
 fn one_node_writes_at_a_time_whatever_happens() {
     let mut changes = 0;
     for seed in seeds() {
-        let mut rng = StdRng::seed_from_u64(seed ^ 0xC0_FFEE);
-        let plan = Plan {
-            loss: rng.random_range(0.0..0.4),
-            late: rng.random_range(0.0..0.2),
-            faults: true,
-        };
-        let mut day = Day::new(seed, plan);
+        let mut day = Day::new(seed, faulty(seed, None));
         let run = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
             day.run(300_000);
             changes += day.primaries.len() - 1;
             // Without faults, some node must resume writing and keep writing.
-            day.plan = Plan {
-                loss: 0.0,
-                late: 0.0,
-                faults: false,
-            };
-            day.queue
-                .retain(|Reverse((_, _, event))| *event != Event::Fault);
-            day.cut.clear();
+            day.end_faults();
             day.run(345_000);
             let writers = day.writers();
             assert_eq!(writers.len(), 1, "nobody writes: {:?}", day.current());
@@ -69,6 +68,7 @@ const CALM: Plan = Plan {
     loss: 0.0,
     late: 0.0,
     faults: false,
+    mode: None,
 };
 
 #[test]
@@ -91,7 +91,7 @@ fn a_standby_that_ends_stops_no_writer() {
         let mut day = Day::new(seed, CALM);
         day.run(10_000);
         let standby = day.current().standby.clone().unwrap();
-        let standby = NODES.iter().position(|it| *it == standby).unwrap();
+        let standby = index_of(&standby);
         day.nodes[standby].away = u64::MAX / 2;
         day.nodes[standby].is_off = true;
         for _ in 0..300 {

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use skep_lease::{LeaseState, Saved, Writing};
 
+use crate::sim::volume::Storage;
+
 /// How long fencing may take after the deadline.
 const END: u64 = 60;
 
@@ -17,6 +19,7 @@ pub struct Node {
     pub is_off: bool,
     /// The watchdog's write deadline, which outlives the daemon.
     pub writes: Limit,
+    pub storage: Storage,
 }
 
 /// The end of writing, in real time.
