@@ -168,3 +168,45 @@ fn a_rollback_restores_the_files_of_the_last_stable_task() {
     skep(&cluster.hosts[0], "service rollback -q shop_app");
     assert_eq!(mounted_conf(host), "third");
 }
+
+#[test]
+fn an_edit_in_a_writable_directory_is_rolled_back_beside_its_data() {
+    let cluster = after_both_clients(Cluster::standard(), "./conf:/conf", ON_HOST2);
+    let (manager, host) = (&cluster.hosts[0], &cluster.hosts[1]);
+    in_app(host, "printf 1 >/conf/rows").ok();
+    roll_back_a_bad_edit(&cluster);
+    assert_eq!(mounted_conf(host), "second");
+    in_app(host, "printf 2 >>/conf/rows && ! touch /conf/app").ok();
+
+    deploy(&cluster, "third", "--atomic").ok();
+    in_app(host, "printf 3 >>/conf/rows").ok();
+    deploy(&cluster, "fourth", "--atomic").ok();
+    assert_eq!(mounted_conf(host), "fourth");
+    skep(manager, "stack rollback shop");
+    assert_eq!(in_app(host, "cat /conf/app /conf/rows").stdout, "third123");
+}
+
+#[test]
+fn the_doctor_reports_what_cannot_be_saved_for_a_rollback() {
+    let cluster = after_both_clients(Cluster::standard(), "./conf/app:/conf/app", ON_HOST2);
+    let (manager, host) = (&cluster.hosts[0], &cluster.hosts[1]);
+    let restart_and_expect = |has_problem| {
+        skep(manager, "service update -q --force shop_app");
+        eventually("the doctor is up to date", || {
+            let report = manager.skep(&["swarm", "doctor"]).stdout;
+            (report.contains("cannot be saved for a rollback") == has_problem)
+                .then_some(())
+                .ok_or(report)
+        });
+    };
+    let root = docker(host, "info --format {{.DockerRootDir}}");
+    for name in ["project-snapshots", "project-files"] {
+        let dir = format!("{}/{name}", root.trim());
+        fs::rename(&dir, format!("{dir}.old")).unwrap();
+        fs::write(&dir, "").unwrap();
+        fs::write(cluster.dir().join("project/conf/app"), name).unwrap();
+        restart_and_expect(true);
+        fs::remove_file(&dir).unwrap();
+        restart_and_expect(false);
+    }
+}

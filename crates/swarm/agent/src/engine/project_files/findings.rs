@@ -6,12 +6,18 @@ use tracing::warn;
 
 use super::project_mount::Outcome;
 
+pub(super) const POSSIBLE_DATA: &str =
+    "added, deleted and binary files may be data, and were not rolled back";
+
 /// Each is a list of paths.
 #[derive(Default)]
 pub(super) struct Findings {
     missed: Vec<String>,
     /// The source, and the restored file.
     restored: Vec<(String, String)>,
+    /// In writable directories.
+    read_only: Vec<String>,
+    possible_data: Vec<String>,
     without_snapshot: Vec<String>,
     /// Saved copies of replaced files.
     pub replaced: Vec<String>,
@@ -33,6 +39,11 @@ impl Findings {
             Outcome::EditSaved(path) => self.missed.insert(0, format!(
                 "{source} (a container has changed it since the rollback; merge your edit from {})", path.display()
             )),
+            Outcome::Directory { restored, kept, unknown } => {
+                self.add(source, Outcome::Copied(kept));
+                self.read_only.extend(restored.iter().map(|it| it.display().to_string()));
+                self.possible_data.extend(unknown.iter().map(|it| it.display().to_string()));
+            }
             Outcome::NoSnapshot => self.without_snapshot.push(source.to_owned()),
         }
     }
@@ -58,6 +69,12 @@ impl Findings {
                 list(self.restored.iter().map(|it| it.0.as_str())), node(), list(self.restored.iter().map(|it| it.1.as_str()))
             ));
         }
+        parts.extend(paths(&self.read_only).map(|it| format!(
+            "until you deploy or edit it again on {}, the task has the old version of {it}: read-only, and empty if it had none", node()
+        )));
+        parts.extend(
+            paths(&self.possible_data).map(|it| format!("{POSSIBLE_DATA} on {}: {it}", node())),
+        );
         parts.extend(paths(&self.replaced).map(|it| format!(
             "a container has written to a file after your edit replaced it: merge {it} on {}, and delete it", node()
         )));

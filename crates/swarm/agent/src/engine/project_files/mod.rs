@@ -2,24 +2,29 @@
 //!
 //! What no service writes to, and the node does not have, goes to a directory of the task instead. Then a hook, an update or
 //! another stack cannot change the files of running tasks. After a rollback, it goes there even if the node has the path.
-//! The edits of a writable text file are rolled back by `restored_file`.
+//! The edits of a writable text file are rolled back by `restored_file`, and those in a directory by `writable_directory`.
 
 mod copier;
+mod directory_scan;
+mod directory_writers;
+mod file_events;
 mod findings;
 mod history;
 mod merge;
 mod project_mount;
 mod replaced_file;
 mod restored_file;
+mod save_report;
 mod snapshot;
 mod unedited;
 mod users;
 mod versions;
+mod writable_directory;
 mod writers;
 
 use std::convert::Infallible;
-use std::path::PathBuf;
-use std::sync::Arc;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use skep_objects::project_files::{Entry, NOT_COPIED, RESTORED, WRITABLE, bind_mounts, flags};
@@ -27,11 +32,13 @@ use skep_objects::project_snapshot::ProjectSnapshot;
 use skep_objects::swarmkit::{ContainerSpec, Mount, Task};
 use tracing::warn;
 
-use self::findings::Findings;
+use self::findings::{Findings, POSSIBLE_DATA};
 use self::project_mount::ProjectMount;
+use self::save_report::{SaveReport, Saved};
 use self::snapshot::Snapshot;
 pub(super) use self::users::{Users, restore_after};
 pub(super) use self::versions::Versions;
+use self::writable_directory::{WritableDirectory, old_versions};
 use super::Host;
 use super::container::container_spec;
 use super::files::missing;
@@ -55,17 +62,17 @@ pub(super) async fn copy(
     dependencies: &Dependencies,
     scope: Scope,
 ) -> Result<Option<String>, TaskError> {
-    let data_root = &host.engine.config().data_root;
     let label = container_spec(task).and_then(ProjectSnapshot::of_container);
     let mut findings = Findings::default();
     for (mount, reference) in container_spec(task).into_iter().flat_map(bind_mounts) {
         let label = label
             .as_ref()
             .filter(|it| it.mounts.contains_key(&mount.target));
-        let record = data_root
-            .join("restored-files")
-            .join(file_name(&mount.source));
-        if reference.is_none() && label.is_none() && (scope == Scope::Missing || !record.exists()) {
+        let plain = project_mount(host, task, mount);
+        if reference.is_none()
+            && label.is_none()
+            && (scope == Scope::Missing || !plain.record.exists())
+        {
             continue;
         }
         let secret = reference.map(|it| {
@@ -81,24 +88,21 @@ pub(super) async fn copy(
             || flags & RESTORED != 0
             || label.is_some_and(|it| it.is_restored);
         let files = ProjectMount {
-            source: mount.source.clone().into(),
-            target: mount.target.clone().into(),
-            private: private_path(host, &task.id, &mount.target),
-            record,
-            markers: markers_dir(host),
-            is_writable: !mount.readonly,
             is_shared: !mount.readonly
                 || flags & WRITABLE != 0
                 || label.and_then(|it| it.mounts.get(&mount.target)) == Some(&true),
             is_rollback,
             deployed_at: host.file_versions.deployed_at(task),
+            ..plain
         };
         let snapshot = label.map(|it| snapshot(host, task, it, mount));
         let report = host.file_users.save_report(&mount.source, task);
         let copying = tokio::task::spawn_blocking(move || {
             let outcome = match secret.as_ref().and_then(|it| it.spec.as_ref()) {
                 Some(secret) => files.copy(&Entry::unpack(&secret.data)?, scope)?,
-                None => files.use_source(snapshot.as_ref(), scope)?,
+                None => files.use_source(snapshot.as_ref(), scope, &|it| {
+                    report_snapshot(&report, &files.source, it)
+                })?,
             };
             let is_unsaved =
                 scope == Scope::All && writers::subscribe(&files.source, report) == Some(true);
@@ -123,6 +127,28 @@ pub(super) async fn copy(
     Ok(findings.warning(|| host.engine.describe_host().hostname))
 }
 
+/// Without what the task's secrets and labels say about it.
+fn project_mount(host: &Host, task: &Task, mount: &Mount) -> ProjectMount {
+    let records = host.engine.config().data_root.join("restored-files");
+    ProjectMount {
+        source: mount.source.clone().into(),
+        target: mount.target.clone().into(),
+        private: private_path(host, &task.id, &mount.target),
+        record: records.join(file_name(&mount.source)),
+        markers: host.engine.config().data_root.join("project-files"),
+        is_writable: !mount.readonly,
+        is_shared: !mount.readonly,
+        is_rollback: false,
+        deployed_at: (0, 0),
+    }
+}
+
+fn report_snapshot(report: &Weak<SaveReport>, source: &Path, error: &std::io::Error) {
+    if let Some(report) = report.upgrade() {
+        report.set(Saved::Snapshot, source, Some(error));
+    }
+}
+
 /// The bind mounts that have project files or a snapshot.
 fn mounts(task: &Task) -> impl Iterator<Item = &Mount> {
     container_spec(task).into_iter().flat_map(|spec| {
@@ -139,10 +165,13 @@ fn mounts(task: &Task) -> impl Iterator<Item = &Mount> {
 pub(super) async fn confirm_snapshots(host: &Host, task: Arc<Task>) -> Infallible {
     if let Some(label) = container_spec(&task).and_then(ProjectSnapshot::of_container) {
         tokio::time::sleep(snapshot::STABLE_AFTER).await;
-        for snapshot in mounts(&task).map(|it| snapshot(host, &task, &label, it)) {
+        for mount in mounts(&task) {
+            let (snapshot, source) = (snapshot(host, &task, &label, mount), mount.source.clone());
+            let report = host.file_users.save_report(&source, &task);
             tokio::task::spawn_blocking(move || {
                 if let Err(error) = snapshot.confirm() {
                     warn!(%error, path = %snapshot.dir.display(), "storing a snapshot of project files failed");
+                    report_snapshot(&report, source.as_ref(), &error);
                 }
             });
         }
@@ -154,12 +183,12 @@ pub(super) async fn confirm_snapshots(host: &Host, task: Arc<Task>) -> Infallibl
 pub(super) fn inherit(host: &Host, task: &Arc<Task>) {
     host.file_users.note(task, &host.supervisor);
     for mount in mounts(task).filter(|it| !it.readonly) {
-        let Mount { source, target, .. } = mount.clone();
-        let report = host.file_users.save_report(&source, task);
-        let markers = markers_dir(host);
+        let report = host.file_users.save_report(&mount.source, task);
+        let mount = project_mount(host, task, mount);
         tokio::task::spawn_blocking(move || {
-            writers::watch(&markers, source.as_ref(), target.as_ref(), &[]);
-            writers::subscribe(source.as_ref(), report)
+            WritableDirectory::open(&mount);
+            writers::watch(&mount.markers, &mount.source, &mount.target, &[]);
+            writers::subscribe(&mount.source, report)
         });
     }
 }
@@ -172,12 +201,12 @@ pub(super) fn explain_exit(error: &mut TaskError, warning: Option<&str>) {
     } = error
     {
         *cause = warning
-            .filter(|it| it.starts_with(NOT_COPIED))
+            .filter(|it| it.starts_with(NOT_COPIED) || it.contains(POSSIBLE_DATA))
             .map(|it| format!("{it}. If that is configuration, correct it there and deploy again"));
     }
 }
 
-/// Gives the mounts for which [`copy`] has made a private copy that source.
+/// Gives the mounts for which [`copy`] has made a private copy that source, and adds the old versions in writable directories.
 pub(super) fn mount_private_copies(host: &Host, task: &str, spec: &mut ContainerSpec) {
     for mount in &mut spec.mounts {
         let private = private_path(host, task, &mount.target);
@@ -185,6 +214,21 @@ pub(super) fn mount_private_copies(host: &Host, task: &str, spec: &mut Container
             mount.source = private.display().to_string();
             // The engine refuses the default propagation below its data root.
             mount.bind_options = None;
+        }
+    }
+    let targets = Vec::from_iter(spec.mounts.iter().map(|it| it.target.clone()));
+    for dir in &targets {
+        for (source, target) in old_versions(&private_path(host, task, dir), dir.as_ref()) {
+            let innermost = targets
+                .iter()
+                .filter(|it| target.starts_with(it))
+                .max_by_key(|it| it.len());
+            spec.mounts.extend((innermost == Some(dir)).then(|| Mount {
+                source: source.display().to_string(),
+                target: target.display().to_string(),
+                readonly: true,
+                ..Mount::default()
+            }));
         }
     }
 }
@@ -207,10 +251,6 @@ fn snapshot(host: &Host, task: &Task, label: &ProjectSnapshot, mount: &Mount) ->
     }
 }
 
-fn markers_dir(host: &Host) -> PathBuf {
-    host.engine.config().data_root.join("project-files")
-}
-
 fn task_dir(host: &Host, task: &str) -> PathBuf {
     host.engine
         .config()
@@ -223,6 +263,8 @@ fn private_path(host: &Host, task: &str, target: &str) -> PathBuf {
     task_dir(host, task).join(file_name(target)).join("copy")
 }
 
+#[cfg(test)]
+mod directory_tests;
 #[cfg(test)]
 mod rollback_tests;
 #[cfg(test)]

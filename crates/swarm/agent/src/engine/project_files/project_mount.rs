@@ -1,7 +1,7 @@
 //! Decides which version of its project files one mount of a task gets, and copies them.
 
 use std::fs::DirBuilder;
-use std::io::{ErrorKind, Result};
+use std::io::{Error, ErrorKind, Result};
 use std::os::unix::fs::{DirBuilderExt as _, symlink};
 use std::path::{Path, PathBuf};
 
@@ -14,6 +14,7 @@ use super::history::Writer;
 use super::restored_file::{Content, RestoredFile, saved_edit};
 use super::snapshot::{Snapshot, read_source};
 use super::versions::Time;
+use super::writable_directory::WritableDirectory;
 use super::writers::{note_moved_back, watch, with_history};
 use super::{COPY_TIMEOUT, Scope};
 
@@ -46,6 +47,14 @@ pub(super) enum Outcome {
     EditSaved(PathBuf),
     /// The node lacks the [`Snapshot`] for a rollback, so the task gets the source as it is.
     NoSnapshot,
+    /// The rollback of a [`WritableDirectory`].
+    Directory {
+        restored: Vec<PathBuf>,
+        /// Text files that may have both an edit and data.
+        kept: Vec<PathBuf>,
+        /// Added, deleted or binary files, which count as data.
+        unknown: Vec<PathBuf>,
+    },
 }
 
 impl ProjectMount {
@@ -65,6 +74,12 @@ impl ProjectMount {
         if scope == Scope::Missing && self.source.exists() {
             if (self.is_rollback || self.record.exists()) && self.is_foreign_text(entry) {
                 self.link_private(&self.source)?;
+            } else if self.is_rollback
+                && entry.is_dir()
+                && let Some(directory) = WritableDirectory::open(self)
+            {
+                self.reset_private()?;
+                directory.restore(entry)?;
             }
             return Ok(Outcome::Copied(Vec::new()));
         }
@@ -72,6 +87,11 @@ impl ProjectMount {
             return Ok(outcome);
         }
         let kept = Copier::run(&self.markers, &self.source, entry, self.is_writable)?;
+        if let Some(directory) =
+            WritableDirectory::open(self).filter(|_| self.is_rollback && entry.is_dir())
+        {
+            return directory.outcome(entry, kept);
+        }
         let kept = match self.writer_since(entry).filter(|_| self.is_rollback) {
             Some(Writer::Container) => Vec::new(),
             Some(Writer::Host | Writer::Mixed) => {
@@ -89,7 +109,12 @@ impl ProjectMount {
     }
 
     /// For a mount without project files, such as Docker's CLI deploys. Takes its snapshot, or restores that in a rollback.
-    pub(super) fn use_source(&self, snapshot: Option<&Snapshot>, scope: Scope) -> Result<Outcome> {
+    pub(super) fn use_source(
+        &self,
+        snapshot: Option<&Snapshot>,
+        scope: Scope,
+        report: &dyn Fn(&Error),
+    ) -> Result<Outcome> {
         if self.is_rollback
             && let Some(snapshot) = snapshot
             && let Some(entry) = snapshot.load()?
@@ -111,6 +136,10 @@ impl ProjectMount {
             // The task does not need it. A rollback reports that it is missing.
             let entry = snapshot.take(self).unwrap_or_else(|error| {
                 warn!(%error, path = %self.source.display(), "taking a snapshot of project files failed");
+                // Exceeding a limit is no fault of the node.
+                if error.kind() != ErrorKind::Other {
+                    report(&error);
+                }
                 None
             });
             self.writer_since(&entry.unwrap_or_default());

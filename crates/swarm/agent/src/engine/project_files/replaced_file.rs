@@ -2,12 +2,10 @@
 //! is freed when the container stops.
 
 use std::fs::{File, Permissions};
-use std::io::{Error, ErrorKind, Read as _, Result};
+use std::io::{ErrorKind, Read as _, Result};
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, fchown};
 use std::path::{Path, PathBuf};
 
-use parking_lot::Mutex;
-use skep_supervisor::{Degradation, Supervisor};
 use tempfile::NamedTempFile;
 
 use super::restored_file::{saved_versions, sync_parent};
@@ -15,34 +13,6 @@ use super::restored_file::{saved_versions, sync_parent};
 const LABEL: &str = "replaced";
 /// Every write copies the whole file, which may be a log that was rotated.
 const MAX_BYTES: u64 = 1 << 20;
-
-/// Shows a failed save in the doctor while a task still has the file.
-#[derive(Debug)]
-pub(super) struct SaveReport {
-    supervisor: Supervisor,
-    task: String,
-    problem: Mutex<Option<Degradation>>,
-}
-
-impl SaveReport {
-    pub(super) fn new(supervisor: &Supervisor, task: &str) -> Self {
-        Self {
-            supervisor: supervisor.clone(),
-            task: task.to_owned(),
-            problem: Mutex::default(),
-        }
-    }
-
-    pub(super) fn set(&self, source: &Path, failure: Option<&Error>) {
-        *self.problem.lock() = failure.map(|error| {
-            let cause = format!(
-                "{} was replaced, and writes to the old file cannot be saved ({error}): read it with `service exec` before task {} stops",
-                source.display(), self.task
-            );
-            self.supervisor.register("task").degrade(cause).about("tasks", &self.task)
-        });
-    }
-}
 
 /// `SOURCE.replaced-N`, with the lowest number that is free.
 pub(super) fn new_path(source: &Path) -> Option<PathBuf> {

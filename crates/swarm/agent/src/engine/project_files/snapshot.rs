@@ -12,6 +12,7 @@ use skep_objects::project_files::{Entry, MAX_BYTES, MAX_DEPTH, MAX_ENTRIES};
 use super::copier::{is_own, open, path_of, read};
 use super::project_mount::{ProjectMount, create_parent};
 use super::restored_file::sync_parent;
+use super::writable_directory::WritableDirectory;
 
 /// As many as a stack has releases.
 const KEPT: usize = 10;
@@ -58,9 +59,12 @@ impl Snapshot {
 
     /// `None` if the source is missing or data.
     pub(super) fn take(&self, mount: &ProjectMount) -> Result<Option<Entry>> {
-        let Some(entry) = read_source(mount)? else {
+        let Some(mut entry) = read_source(mount)? else {
             return Ok(None);
         };
+        if let Some(directory) = WritableDirectory::open(mount) {
+            entry.data = directory.encode();
+        }
         let packed = entry.pack()?;
         for path in [&self.of_task, &self.path(self.id).join(LATEST)] {
             create_parent(path)?;

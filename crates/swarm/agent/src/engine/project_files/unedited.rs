@@ -2,18 +2,23 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::Weak;
 
 use skep_files::Durability;
 use tracing::warn;
 
 use super::file_name;
 use super::project_mount::create_parent;
+use super::save_report::{SaveReport, Saved};
 
 /// A JSON file with the inode number and the digests of these versions.
 #[derive(Default)]
 pub(super) struct UneditedVersions {
     path: PathBuf,
     stored: (u64, Vec<String>),
+    source: PathBuf,
+    has_failed: bool,
+    reports: Vec<Weak<SaveReport>>,
 }
 
 impl UneditedVersions {
@@ -28,6 +33,8 @@ impl UneditedVersions {
         Self {
             path,
             stored: stored.filter(|it| it.0 == inode).unwrap_or_default(),
+            source: source.to_owned(),
+            ..Self::default()
         }
     }
 
@@ -45,6 +52,18 @@ impl UneditedVersions {
             return;
         }
         self.stored = (inode, digests.cloned().collect());
+        self.write();
+    }
+
+    /// Call it when a task starts. It also repeats a write that has failed.
+    pub(super) fn report_to(&mut self, reports: Vec<Weak<SaveReport>>) {
+        self.reports = reports;
+        if self.has_failed {
+            self.write();
+        }
+    }
+
+    fn write(&mut self) {
         let written = create_parent(&self.path).and_then(|()| {
             skep_files::replace(
                 &self.path,
@@ -53,6 +72,10 @@ impl UneditedVersions {
                 Durability::Cached,
             )
         });
+        self.has_failed = written.is_err();
+        for report in self.reports.iter().filter_map(Weak::upgrade) {
+            report.set(Saved::Versions, &self.source, written.as_ref().err());
+        }
         if let Err(error) = written {
             warn!(%error, path = %self.path.display(), "recording the versions of a project file failed");
             // Without the record a rollback fails, and an outdated one could hide an edit.

@@ -8,7 +8,7 @@ use skep_objects::swarmkit::Task;
 use skep_supervisor::{Degradation, Supervisor};
 use tracing::warn;
 
-use super::replaced_file::SaveReport;
+use super::save_report::SaveReport;
 use super::{Host, Scope, copy, mounts};
 use crate::dependencies::Dependencies;
 

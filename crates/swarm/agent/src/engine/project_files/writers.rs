@@ -6,17 +6,13 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::Read as _;
-use std::os::fd::{AsFd as _, AsRawFd as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{LazyLock, Weak};
 use std::time::{Duration, Instant, SystemTime};
 
-use nix::errno::Errno;
 use nix::fcntl::AT_FDCWD;
-use nix::libc::fanotify_event_metadata;
-use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use nix::sys::fanotify::{EventFFlags, Fanotify, FanotifyEvent, InitFlags, MarkFlags, MaskFlags};
+use nix::sys::fanotify::{Fanotify, FanotifyEvent, MarkFlags, MaskFlags};
 use parking_lot::Mutex;
 use rustix::time::{ClockId, clock_gettime};
 use skep_image::digest_of;
@@ -25,18 +21,17 @@ use tracing::warn;
 
 use super::copier::read_text;
 use super::history::{History, MAX_SNAPSHOT_BYTES, Writer};
-use super::replaced_file::{self, SaveReport};
 use super::restored_file::{Content, RestoredFile};
+use super::save_report::{SaveReport, Saved};
 use super::unedited::UneditedVersions;
+use super::{file_events, replaced_file};
 
 /// Events are read at once, as long as that takes 1 % of a core. During a pause, the kernel merges those of a busy file.
 const PAUSE_PER_CPU_TIME: u32 = 100;
 /// The period over which that share is measured.
 const BURST: Duration = Duration::from_secs(2);
 
-static EVENTS: LazyLock<Option<Fanotify>> = LazyLock::new(|| {
-    open().inspect_err(|error| warn!(%error, "watching project files failed, so writable ones are not rolled back")).ok()
-});
+static EVENTS: LazyLock<Option<Fanotify>> = LazyLock::new(|| file_events::open(read_forever));
 static FILES: Mutex<Files> = Mutex::new(Files {
     by_path: BTreeMap::new(),
     by_inode: BTreeMap::new(),
@@ -125,48 +120,32 @@ impl Inode {
             warn!(%error, path = %to.display(), "saving a replaced project file failed");
         }
         for report in self.reports.iter().filter_map(Weak::upgrade) {
-            report.set(&self.source, failure.as_ref());
+            report.set(Saved::ReplacedFile, &self.source, failure.as_ref());
         }
     }
 }
 
 impl Files {
     fn read_events(&mut self, events: &Fanotify) {
-        // A busy writer refills the queue, so this stops after the events that are queued now.
-        let bytes = rustix::io::ioctl_fionread(events).unwrap_or_default();
-        let mut left =
-            usize::try_from(bytes).unwrap_or_default() / size_of::<fanotify_event_metadata>();
-        while left > 0 {
-            match events.read_events() {
-                Err(Errno::EAGAIN) => break,
-                Ok(all) if all.iter().all(|it| self.add(it).is_some()) => {
-                    left = left.saturating_sub(all.len())
-                }
-                // Events were lost.
-                _ => {
-                    return self.by_path.values_mut().for_each(|it| {
-                        it.history.add_write(Writer::Mixed, None);
-                        it.store();
-                    });
-                }
-            }
+        if !file_events::read_queued(events, |it| self.add(it)) {
+            return self.by_path.values_mut().for_each(|it| {
+                it.history.add_write(Writer::Mixed, None);
+                it.store();
+            });
         }
         self.batch += u64::from(rustix::io::ioctl_fionread(events) == Ok(0));
     }
 
     fn add(&mut self, event: &FanotifyEvent) -> Option<()> {
-        let link = PathBuf::from(format!("/proc/self/fd/{}", event.fd()?.as_raw_fd()));
-        let (opened, meta) = (fs::read_link(&link).ok()?, fs::metadata(&link).ok()?);
-        // Opening a file for writing changes nothing, unless that truncates it, which has no event of its own.
-        if !event.mask().contains(MaskFlags::FAN_MODIFY) && meta.len() > 0 {
+        let link = file_events::link(event)?;
+        let (opened, meta) = (file_events::opened_path(&link)?, fs::metadata(&link).ok()?);
+        if !file_events::is_change(event, &meta) {
             return Some(());
         }
         let number = (meta.dev(), meta.ino());
         let inode = self.by_inode.get_mut(&number)?;
         let source = self.by_path.get_mut(&inode.source)?;
-        let is_source =
-            Path::new(opened.to_string_lossy().trim_end_matches(" (deleted)")) == inode.source;
-        let writer = match (is_source, source.is_ambiguous) {
+        let writer = match (opened == inode.source, source.is_ambiguous) {
             _ if event.pid().cast_unsigned() == std::process::id() => Writer::Host,
             (false, _) => Writer::Container,
             (true, false) => Writer::Host,
@@ -226,26 +205,11 @@ fn snapshot(file: &Path) -> Option<Vec<u8>> {
     (1..=MAX_SNAPSHOT_BYTES).contains(&size).then_some(content)
 }
 
-fn open() -> std::io::Result<Fanotify> {
-    let events = Fanotify::init(
-        InitFlags::FAN_CLOEXEC | InitFlags::FAN_NONBLOCK,
-        EventFFlags::O_CLOEXEC | EventFFlags::O_NONBLOCK,
-    )?;
-    std::thread::Builder::new()
-        .name("project-files".to_owned())
-        .spawn(read_forever)?;
-    Ok(events)
-}
-
 fn read_forever() {
     let cpu_time = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default();
     let (mut due, mut used) = (Instant::now(), cpu_time());
     while let Some(events) = &*EVENTS {
-        // An interrupted wait only reads early.
-        let _ = poll(
-            &mut [PollFd::new(events.as_fd(), PollFlags::POLLIN)],
-            PollTimeout::NONE,
-        );
+        file_events::wait(events);
         FILES.lock().read_events(events);
         let (now, cost) = (Instant::now(), cpu_time().saturating_sub(used));
         used += cost;
@@ -304,6 +268,7 @@ pub(super) fn subscribe(source: &Path, report: Weak<SaveReport>) -> Option<bool>
     let reports = &mut files.by_inode.get_mut(&source.inode)?.reports;
     reports.retain(|it| it.strong_count() > 0 && !it.ptr_eq(&report));
     reports.push(report);
+    source.unedited.report_to(reports.clone());
     Some(std::mem::take(&mut source.is_unsaved))
 }
 
