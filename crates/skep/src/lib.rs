@@ -31,6 +31,8 @@ pub enum Role {
     BackupWorker,
     /// `skep volume-guard DIR`: the process that fences a replicated volume in time. Daemons start it.
     VolumeWatchdog,
+    /// `skep volume-mirror IMAGE`: the process that serves a synchronous volume. Daemons start it.
+    VolumeMirror,
     /// `skep oci …`: the OCI runtime's command line.
     Oci,
     /// Being called `docker-init`: the first process of a container with `--init`.
@@ -68,6 +70,7 @@ impl Role {
             Some("front-door") => Role::ReverseProxy,
             Some(skep_backup::ROLE) => Role::BackupWorker,
             Some(skep_runtime::image_disk::watchdog::ROLE) => Role::VolumeWatchdog,
+            Some(skep_mirror::ROLE) => Role::VolumeMirror,
             Some("oci") => Role::Oci,
             Some("playground") => Role::Playground,
             Some("demo-web") => Role::DemoWeb,

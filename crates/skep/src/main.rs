@@ -36,6 +36,9 @@ fn main() -> ExitCode {
             Some(dir) => skep_runtime::image_disk::watchdog::main(std::path::Path::new(dir)),
             None => ExitCode::FAILURE,
         },
+        skep::Role::VolumeMirror => args
+            .get(2)
+            .map_or(ExitCode::FAILURE, |it| skep_mirror::main(it.as_ref())),
         skep::Role::Oci => skep_runtime::oci::main(&args[2..]),
         skep::Role::Init => skep_runtime::init::main(&args[1..]),
         skep::Role::Cli => {

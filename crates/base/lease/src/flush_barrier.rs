@@ -3,8 +3,10 @@
 //! A flush waits for every node to which the volume may fail over. So a node becomes the standby only after flushes have begun to
 //! wait for it, and they stop waiting only after the managers have cleared it.
 
+use serde::{Deserialize, Serialize};
+
 /// What a flush waits for, besides the primary's own disk. See [`crate::LeaseState::flushing`].
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Flushing {
     /// No flush is acknowledged.
     #[default]

@@ -38,7 +38,7 @@ pub use conversion::{Conversion, ConversionKind, ConversionProgress};
 pub use flush_barrier::{FlushBarrier, Flushing};
 pub use lease::{Lease, Request};
 pub use lease_state::{LeaseState, Message, Saved, Writing};
-pub use options::{DRIVER, VolumeOptions};
+pub use options::{DRIVER, SyncMode, VolumeOptions};
 pub use replica_set::{Failover, Member, ReplicaSet};
 pub use skep_objects::OBSTACLE_LABEL;
 pub use skep_objects::records::notes::VolumeRecord;

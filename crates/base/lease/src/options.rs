@@ -15,6 +15,16 @@ const SIZES: std::ops::RangeInclusive<u64> = 16 << 20..=16 << 40;
 const MOST_COPIES: u8 = 3;
 const DEFAULT_EVERY: Duration = Duration::from_secs(10);
 
+/// The option `sync`: whether flushes wait for a replica.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum SyncMode {
+    #[default]
+    Off,
+    /// Until the managers have recorded that there is none.
+    On,
+    Strict,
+}
+
 /// The options, checked.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VolumeOptions {
@@ -24,6 +34,7 @@ pub struct VolumeOptions {
     pub size: Option<u64>,
     /// The maximum replication lag.
     pub every: Duration,
+    pub sync: SyncMode,
 }
 
 impl VolumeOptions {
@@ -36,6 +47,7 @@ impl VolumeOptions {
             copies: 1,
             size: None,
             every: DEFAULT_EVERY,
+            sync: SyncMode::Off,
         };
         for (name, value) in options {
             let bad = |expects: &str| format!("option {name}={value}: expected {expects}");
@@ -58,12 +70,13 @@ impl VolumeOptions {
                 FROM_OPTION if options.contains_key("copies") => {}
                 "sync" => match value.as_str() {
                     "false" | "0" => {}
-                    "true" | "1" => return Err(NO_SYNC.to_owned()),
-                    _ => return Err(bad("true or false")),
+                    "true" | "1" => parsed.sync = SyncMode::On,
+                    "strict" => parsed.sync = SyncMode::Strict,
+                    _ => return Err(bad("true, strict or false")),
                 },
                 _ => {
                     return Err(format!(
-                        "invalid option: {name:?}; the driver skep knows the options copies, every and size"
+                        "invalid option: {name:?}; the driver skep knows the options copies, every, size and sync"
                     ));
                 }
             }
@@ -71,12 +84,12 @@ impl VolumeOptions {
         if parsed.copies == 1 && options.contains_key("every") {
             return Err("option every needs copies=2 or more".to_owned());
         }
+        if parsed.copies == 1 && parsed.sync != SyncMode::Off {
+            return Err("option sync needs copies=2 or more".to_owned());
+        }
         Ok(parsed)
     }
 }
-
-const NO_SYNC: &str = "sync=true is not supported: it needs DRBD, which skep does not drive. A replica lags by up to every=; to lose \
-                       nothing, use the database's own replication";
 
 /// `512m`, `10g`, `10GiB`: powers of 1024, as Docker reads sizes.
 fn bytes(text: &str) -> Option<u64> {
@@ -124,10 +137,10 @@ mod tests {
                 "option every=1ms: expected a duration from 2s to 1h",
             ),
             ("every=5s", "option every needs copies=2 or more"),
-            ("sync=true", NO_SYNC),
+            ("sync=true", "option sync needs copies=2 or more"),
             (
                 "colour=red",
-                "invalid option: \"colour\"; the driver skep knows the options copies, every and size",
+                "invalid option: \"colour\"; the driver skep knows the options copies, every, size and sync",
             ),
         ] {
             assert_eq!(parse(text).unwrap_err(), expect);

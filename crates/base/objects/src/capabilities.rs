@@ -25,11 +25,13 @@ pub enum Capability {
     RouteProtections,
     /// Time limits and pauses of schedules.
     ScheduleLimits,
+    /// The volume option `sync`. It needs FUSE.
+    SyncVolumes,
     /// The routes below `/system/upgrade`.
     Upgrade,
 }
 
-const NAMES: [(Capability, &str); 9] = [
+const NAMES: [(Capability, &str); 10] = [
     (Capability::AddedSubnets, "added-subnets"),
     (Capability::BoundPorts, "bound-ports"),
     (Capability::Compose, "compose"),
@@ -38,12 +40,16 @@ const NAMES: [(Capability, &str); 9] = [
     (Capability::Releases, "releases"),
     (Capability::RouteProtections, "route-protections"),
     (Capability::ScheduleLimits, "schedule-limits"),
+    (Capability::SyncVolumes, "sync-volumes"),
     (Capability::Upgrade, "upgrade"),
 ];
 
 /// The engine labels of this release. Managers and clients of 0f2f22c3 read the last two.
-pub fn own_labels() -> [(String, String); 3] {
-    let list = NAMES.map(|it| it.1).join(",");
+pub fn own_labels(has_fuse: bool) -> [(String, String); 3] {
+    let own = NAMES
+        .iter()
+        .filter(|it| has_fuse || it.0 != Capability::SyncVolumes);
+    let list = Vec::from_iter(own.map(|it| it.1)).join(",");
     [
         (CAPABILITIES_LABEL, &*list),
         (ADDED_SUBNETS_LABEL, "true"),
@@ -72,7 +78,8 @@ impl Capability {
             | Self::Compose
             | Self::LocalData
             | Self::Releases
-            | Self::ScheduleLimits => false,
+            | Self::ScheduleLimits
+            | Self::SyncVolumes => false,
         }
     }
 }
@@ -113,7 +120,7 @@ mod tests {
 
     #[test]
     fn the_list_decides_and_unknown_names_are_ignored() {
-        let mut labels = BTreeMap::from(own_labels());
+        let mut labels = BTreeMap::from(own_labels(true));
         assert_eq!(supported(labels.clone(), ""), labels[CAPABILITIES_LABEL]);
         labels.insert(CAPABILITIES_LABEL.into(), "newer,upgrade".into());
         assert_eq!(supported(labels, "29.0"), "upgrade");

@@ -1,13 +1,54 @@
-//! Kills a helper process of the daemon that does not respond on its socket.
+//! Starts a helper process that outlives the daemon, and kills one that does not respond on its socket.
 //!
 //! An earlier daemon may have started it, so it is not a child, and the socket's peer credentials name that daemon.
 
-use std::os::unix::fs::MetadataExt as _;
+use std::io;
+use std::os::fd::OwnedFd;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
+use std::os::unix::net::UnixListener;
+use std::os::unix::process::CommandExt as _;
 use std::path::Path;
+use std::process::{Command, ExitStatus, Stdio};
 
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 
 use crate::sys::proc::start_time;
+
+/// Replaces the socket with one that only this user may connect to.
+pub fn listen(socket: &Path) -> io::Result<UnixListener> {
+    let _ = std::fs::remove_file(socket);
+    let listener = UnixListener::bind(socket)?;
+    std::fs::set_permissions(socket, std::fs::Permissions::from_mode(0o600))?;
+    Ok(listener)
+}
+
+/// Runs this program in the root cgroup, with the listener as its standard input.
+pub fn spawn(
+    role: &str,
+    argument: &Path,
+    listener: UnixListener,
+    stdout: Stdio,
+    on_failure: impl FnOnce(ExitStatus) + Send + 'static,
+) -> io::Result<()> {
+    let mut child = Command::new("/proc/self/exe")
+        .arg0("skep")
+        .arg(role)
+        .arg(argument)
+        .env_clear()
+        .current_dir("/")
+        .stdin(OwnedFd::from(listener))
+        .stdout(stdout)
+        .process_group(0)
+        .spawn()?;
+    crate::cgroup::move_to_root(child.id());
+    // The kernel keeps its pid until the process is reaped.
+    let waiter = std::thread::Builder::new().name("helper exit".to_owned());
+    waiter.spawn(move || match child.wait() {
+        Ok(status) if !status.success() => on_failure(status),
+        _ => {}
+    })?;
+    Ok(())
+}
 
 /// Kills the newest process that has these two arguments and sees the same file at `socket`. Returns its pid.
 ///
@@ -42,7 +83,6 @@ fn file_id(process: &str, path: &Path) -> Option<(u64, u64)> {
 mod tests {
     use std::io::Read as _;
     use std::os::unix::process::ExitStatusExt as _;
-    use std::process::{Command, Stdio};
     use std::time::Duration;
 
     use super::*;

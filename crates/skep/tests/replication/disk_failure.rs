@@ -10,7 +10,7 @@ use skep_testkit::{Cluster, Host};
 
 use crate::replication::{SKEP, await_text, docker};
 
-fn boot(host: &mut Host, flags: &[&str]) -> anyhow::Result<()> {
+pub(super) fn boot(host: &mut Host, flags: &[&str]) -> anyhow::Result<()> {
     own_disk::mount(host)?;
     host.start_with(flags)
 }

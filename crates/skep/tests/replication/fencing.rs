@@ -7,7 +7,11 @@ use skep_testkit::{Cluster, Host, eventually, images};
 use crate::replication::{SKEP, docker};
 
 fn watchdog(host: &Host) -> Option<Pid> {
-    let arguments = format!("volume-guard\0{}/", host.dir.display());
+    helper(host, "volume-guard")
+}
+
+pub(super) fn helper(host: &Host, role: &str) -> Option<Pid> {
+    let arguments = format!("{role}\0{}/", host.dir.display());
     let mut processes = std::fs::read_dir("/proc").unwrap().flatten();
     let found = processes.find(|process| {
         let command = std::fs::read_to_string(process.path().join("cmdline"));

@@ -13,7 +13,7 @@ use crate::replication::{SKEP, docker};
 const WAL: &str = "shop_wal";
 const CLIENT: &str = "-h /tmp -U postgres";
 
-fn rounds() -> usize {
+pub(super) fn rounds() -> usize {
     std::env::var("SKEP_ROUNDS").map_or(1, |it| it.parse().unwrap())
 }
 
@@ -43,10 +43,12 @@ fn load(cluster: &Cluster, writers: &Writers) -> usize {
     primary
 }
 
-fn start() -> (Cluster, Writers) {
+fn start(is_sync: bool) -> (Cluster, Writers) {
     let cluster = Cluster::standard().start(SKEP).unwrap();
     database::import(&cluster).unwrap();
-    let volume = "{driver: skep, driver_opts: {copies: '2', every: 4s, size: 512m}}";
+    let volume = &format!(
+        "{{driver: skep, driver_opts: {{copies: '2', every: 4s, size: 512m, sync: '{is_sync}'}}}}"
+    );
     let mounts = ["pgdata:/data", "wal:/wal"];
     database::deploy_with(&cluster.hosts[0], &mounts, volume, "node.role == worker");
     let writers = Writers::start(&cluster.hosts);
@@ -73,7 +75,16 @@ fn check_balances(host: &Host) -> u64 {
 
 #[test]
 fn the_volumes_of_a_task_fail_over_at_one_point_in_time() {
-    let (mut cluster, writers) = start();
+    fail_over_and_move(false);
+}
+
+#[test]
+fn synchronous_volumes_fail_over_and_move_without_loss() {
+    fail_over_and_move(true);
+}
+
+fn fail_over_and_move(is_sync: bool) {
+    let (mut cluster, writers) = start(is_sync);
     let mut lost = BTreeSet::new();
     for _ in 0..rounds() {
         let (primary, time) = (load(&cluster, &writers), SystemTime::now());
@@ -81,6 +92,7 @@ fn the_volumes_of_a_task_fail_over_at_one_point_in_time() {
         cluster.hosts[primary].lose_power();
         let loss = database::await_failover(&cluster, &writers, (primary, time), &lost).unwrap();
         assert!(check_balances(&cluster.hosts[loss.first.host]) > 0);
+        assert!(!is_sync || loss.lost.is_empty(), "{loss:?}");
         lost.extend(loss.lost);
         cluster.reconnect(primary).unwrap();
         let host = &mut cluster.hosts[primary];
@@ -103,18 +115,34 @@ fn the_volumes_of_a_task_fail_over_at_one_point_in_time() {
     database::check_nothing_lost(next, &writers, &lost).unwrap();
     check_balances(next);
     let client = &cluster.hosts[0];
-    docker(
+    let lowered = docker(
         client,
         &format!("volume create -d skep -o copies=1 -o size=512m {WAL}"),
-    )
-    .ok();
+    );
+    if is_sync {
+        let add = "service update --mount-add source=more,target=/m,volume-driver=skep,volume-opt=copies=2 shop_db";
+        for refusal in [lowered.refused(), docker(client, add).refused()] {
+            assert!(refusal.contains("set the option sync on both"), "{refusal}");
+        }
+        return;
+    }
+    lowered.ok();
     let why = format!("its task also has {WAL}, which has no replica: copies=1");
     assert_eq!(status(client, VOLUME)["NoFailover"], why);
 }
 
 #[test]
 fn a_backup_at_any_manager_has_the_volumes_of_a_task_at_one_point_in_time() {
-    let (cluster, writers) = start();
+    back_up(false);
+}
+
+#[test]
+fn synchronous_volumes_are_backed_up_at_one_point_in_time() {
+    back_up(true);
+}
+
+fn back_up(is_sync: bool) {
+    let (cluster, writers) = start(is_sync);
     let primary = &cluster.hosts[load(&cluster, &writers)];
     drop(writers);
     let (manager, password) = (&cluster.hosts[0], cluster.dir().join("password"));

@@ -12,6 +12,8 @@ mod nodes;
 mod postgres;
 mod risks;
 mod swarm_restore;
+mod synchronous;
+mod synchronous_faults;
 
 use skep_testkit::{Host, eventually};
 

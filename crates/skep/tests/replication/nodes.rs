@@ -40,8 +40,8 @@ fn whatever_could_give_two_writers_or_too_few_replicas_is_refused_with_the_reaso
     assert_refused(manager, "volume create -d skep -o copies=3 notes", few);
     assert_refused(
         manager,
-        &format!("{create} -o sync=true notes"),
-        "it needs DRBD",
+        &format!("{create} -o sync=always notes"),
+        "expected true, strict or false",
     );
     assert_refused(worker, &format!("{create} notes"), "create it on a manager");
     let mount = "--mount source=notes,target=/n,volume-driver=skep,volume-opt=copies=2";

@@ -40,19 +40,25 @@ pub fn fail(site: &mut Site, index: usize) -> Heal {
 }
 
 pub fn fill(site: &mut Site, index: usize) -> Heal {
-    let filler = disk_of(site.host(index)).join("filler");
+    let free = fill_disk(site.host(index));
+    Box::new(move |_, _| free())
+}
+
+/// Returns the function that frees the space.
+pub fn fill_disk(host: &Host) -> impl FnOnce() + use<> {
+    let filler = disk_of(host).join("filler");
     // It takes what is free, and then fails.
     Command::new("fallocate")
         .args(["-l", "4G"])
         .arg(&filler)
         .output()
         .unwrap();
-    Box::new(move |_, _| {
+    move || {
         fs::remove_file(&filler).unwrap();
         // Or a power loss in the next step would bring it back.
         let disk = fs::File::open(filler.parent().unwrap());
         disk.unwrap().sync_all().unwrap();
-    })
+    }
 }
 
 pub fn freeze(site: &mut Site, index: usize) -> Heal {

@@ -4,7 +4,7 @@
 mod actions;
 mod backups;
 mod clock;
-mod disks;
+pub mod disks;
 mod faults;
 mod hygiene;
 mod invariants;

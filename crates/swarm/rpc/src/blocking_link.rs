@@ -75,11 +75,16 @@ impl BlockingLink {
 
     /// Writes a message, and flushes it.
     pub fn send(&mut self, message: &impl Serialize) -> io::Result<()> {
+        self.send_buffered(message)?;
+        self.flush()
+    }
+
+    /// Writes a message that is flushed with the bytes that follow it.
+    pub fn send_buffered(&mut self, message: &impl Serialize) -> io::Result<()> {
         let text = serde_json::to_vec(message)?;
         let length = u32::try_from(text.len()).map_err(io::Error::other)?;
         self.write_all(&length.to_le_bytes())?;
-        self.write_all(&text)?;
-        self.flush()
+        self.write_all(&text)
     }
 
     /// Reads the next message.

@@ -333,7 +333,8 @@ impl Networks {
         }
         let subnets = super::pools::host_subnets();
         labels.push((skep_objects::SUBNETS_LABEL.to_owned(), subnets));
-        labels.extend(skep_objects::capabilities::own_labels());
+        let has_fuse = skep_runtime::image_disk::mirror_process::is_supported();
+        labels.extend(skep_objects::capabilities::own_labels(has_fuse));
         labels
     }
 }

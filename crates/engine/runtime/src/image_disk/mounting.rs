@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use skep_backoff::Backoff;
 
-use super::{LoopDevice, ext4};
+use super::{LoopDevice, ext4, mirror_process};
 use crate::device_mount;
 use crate::sys::mount;
 
@@ -256,6 +256,7 @@ pub fn unmount_leftovers(image: &Path) {
 /// # Errors
 /// The kernel refuses.
 pub fn end_others(image: &Path) -> Result<(), ImageError> {
+    mirror_process::stop(image).map_err(failed("stop the mirror of", image))?;
     let devices = LoopDevice::all_of(image).map_err(failed("look for devices of", image))?;
     for device in devices {
         let place = image.with_extension(ENDING);

@@ -5,12 +5,10 @@
 //! or when there is neither a daemon nor a mount. A signal that would end it makes it fence first.
 
 use std::io::{self, Read as _, Write as _};
-use std::os::fd::{AsFd as _, OwnedFd};
-use std::os::unix::fs::PermissionsExt as _;
+use std::os::fd::AsFd as _;
 use std::os::unix::net::{UnixListener, UnixStream};
-use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode, ExitStatus, Stdio};
+use std::process::{ExitCode, ExitStatus, Stdio};
 use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, poll};
@@ -19,8 +17,8 @@ use rustix::time::{
     timerfd_create, timerfd_settime,
 };
 
-use super::ext4;
 use super::holders::Holders;
+use super::{ext4, mirror_process};
 use crate::helper_process;
 use crate::sys::clone;
 
@@ -52,6 +50,14 @@ pub fn fence(target: &Path) -> io::Result<()> {
     // On a disk that hangs the shutdown hangs too, and the containers could go on answering from memory.
     std::thread::scope(|scope| {
         let killer = std::thread::Builder::new().spawn_scoped(scope, || holders.kill());
+        // The shutdown may wait for a flush that the mirror delays.
+        let kill_mirror = || mirror_process::kill(&target.with_file_name("image"));
+        if std::thread::Builder::new()
+            .spawn_scoped(scope, kill_mirror)
+            .is_err()
+        {
+            kill_mirror();
+        }
         let ended = ext4::end_writing(target);
         let killed = killer.ok().and_then(|killer| killer.join().ok());
         killed.unwrap_or_else(|| holders.kill()).and(ended)
@@ -94,27 +100,9 @@ impl Watchdog {
         if let Some(before) = Self::find(socket, target) {
             before.release()?;
         }
-        let _ = std::fs::remove_file(socket);
-        let listener = UnixListener::bind(socket)?;
-        std::fs::set_permissions(socket, std::fs::Permissions::from_mode(0o600))?;
+        let listener = helper_process::listen(socket)?;
         let watchdog = Self::find(socket, target).ok_or(io::ErrorKind::ConnectionRefused)?;
-        let mut child = Command::new("/proc/self/exe")
-            .arg0("skep")
-            .arg(ROLE)
-            .arg(target)
-            .env_clear()
-            .current_dir("/")
-            .stdin(Stdio::from(OwnedFd::from(listener)))
-            .stdout(Stdio::null())
-            .process_group(0)
-            .spawn()?;
-        crate::cgroup::move_to_root(child.id());
-        // The kernel keeps its pid until the process is reaped.
-        let waiter = std::thread::Builder::new().name("watchdog exit".to_owned());
-        waiter.spawn(move || match child.wait() {
-            Ok(status) if !status.success() => on_failure(status),
-            _ => {}
-        })?;
+        helper_process::spawn(ROLE, target, listener, Stdio::null(), on_failure)?;
         Ok(watchdog)
     }
 
@@ -236,8 +224,9 @@ fn watch(target: &Path) -> io::Result<bool> {
                 Ok(millis) => limit = Duration::from_millis(millis),
                 Err(_) => {
                     daemon = None;
-                    // A freeze outlives the process that asked for it.
-                    let _ = ext4::thaw(target);
+                    // A freeze outlives the process that asked for it. The thaw may wait for a mirror, and fencing must not.
+                    let target = target.to_owned();
+                    std::thread::Builder::new().spawn(move || ext4::thaw(&target))?;
                 }
             }
         } else if now() >= limit {

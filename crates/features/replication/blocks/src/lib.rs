@@ -4,7 +4,7 @@
 //! - [`Ranges`]: what of an image is still to be sent.
 //! - [`stream`]: the wire format.
 //! - [`send`]: one round of replication, from a file system in use.
-//! - [`ReplicaImage`]: the other end.
+//! - [`ReplicaImage`]: the other end. [`InPlaceWriter`] is that of a synchronous volume.
 //! - [`ImageReader`]: reads an image past the host's page cache.
 //! - [`hashes`]: compares two images, when the record of written blocks is lost.
 //! - [`scrub`]: compares a part of them, to find damage.
@@ -15,6 +15,7 @@
 #[doc(hidden)]
 pub mod fuzz;
 pub mod hashes;
+mod in_place;
 mod ranges;
 mod reader;
 mod replica;
@@ -22,6 +23,7 @@ pub mod scrub;
 pub mod send;
 pub mod stream;
 
+pub use in_place::InPlaceWriter;
 pub use ranges::{Range, Ranges};
 pub use reader::ImageReader;
 pub use replica::{Base, GroupSnapshot, Parcel, ReplicaError, ReplicaImage, Snapshot};

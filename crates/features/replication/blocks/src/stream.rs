@@ -99,7 +99,7 @@ impl<R: Read> PieceReader<R> {
         Self {
             from,
             size,
-            buffer: vec![0; usize::try_from(MAX_PIECE).unwrap_or(0)],
+            buffer: Vec::new(),
         }
     }
 
@@ -131,7 +131,11 @@ impl<R: Read> PieceReader<R> {
         match kind {
             [ZEROS] => Ok(Piece::Zeros(Range { offset, length })),
             [DATA] => {
-                let data = &mut self.buffer[..usize::try_from(length).unwrap_or(0)];
+                let length = usize::try_from(length).unwrap_or(0);
+                if self.buffer.len() < length {
+                    self.buffer = vec![0; length];
+                }
+                let data = &mut self.buffer[..length];
                 self.from.read_exact(data)?;
                 Ok(Piece::Data(offset, data))
             }

@@ -165,7 +165,12 @@ impl ReplicatedVolumes {
             let failover = replica_set.failover.as_ref();
             if let Some(failover) = failover.filter(|it| it.task.as_ref() == Some(&task.id)) {
                 let (time, from) = (status::time(failover.at), &failover.from);
-                remarks.push(format!("volume {name} is as of {time}: {from} was lost"));
+                let is_sync = skep_lease::replica_set::options_of(volume)
+                    .is_some_and(|it| it.sync != skep_lease::SyncMode::Off);
+                let later = if is_sync { " or later" } else { "" };
+                remarks.push(format!(
+                    "volume {name} is as of {time}{later}: {from} was lost"
+                ));
             }
             let problem = status::problem(&replica_set, copies, &self.reports(&volume.id));
             let problem = inventory::blocker(&view, &volume.id).or(problem);

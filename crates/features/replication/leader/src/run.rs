@@ -222,7 +222,7 @@ pub(super) fn write(tx: &mut Tx, id: &str, replica_set: &ReplicaSet) -> Result<(
         warn!(
             volume.name = volume.name(),
             node.id = replica_set.primary(),
-            "volume failed over to a replica, without the last changes of its lost primary"
+            "volume failed over to a replica, without the unreplicated changes of its lost primary"
         );
     }
     Ok(())

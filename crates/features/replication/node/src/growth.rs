@@ -3,7 +3,8 @@
 use skep_runtime::image_disk;
 use tracing::info;
 
-use super::primary::{self, Primary};
+use super::primary::Primary;
+use super::unmounting;
 use super::volume::Volume;
 
 #[derive(Default)]
@@ -33,7 +34,7 @@ impl Growth {
                 return Ok(true);
             }
             *primary = None;
-            primary::take_offline(volume)?;
+            unmounting::take_offline(volume)?;
             place.grow(size).map_err(|error| error.to_string())?;
             info!(volume.name = %volume.name, bytes = size, "replicated volume grown");
         }

@@ -12,8 +12,9 @@ use skep_runtime::image_disk::watchdog;
 use tracing::{debug, error};
 
 use super::disk_probe::{self, PROBE_PERIOD};
+use super::flushing;
 use super::group::Group;
-use super::volume::Volume;
+use super::volume::{State, Volume};
 use super::wire::{self, Answer, Call, Caller as _};
 
 const TICK: Duration = Duration::from_millis(100);
@@ -73,8 +74,19 @@ impl LeaseLoop<'_> {
         let has_replica = group.has_consistent_replicas();
         // A daemon that stops leaves its task running: there must be no failover then.
         let is_used = volume.is_ending() && !volume.place.users().is_empty();
-        let replica = group.best_standby().filter(|_| !is_used);
+        let (candidate, mode) = (
+            group.best_standby().filter(|_| !is_used),
+            flushing::mode(volume),
+        );
         let mut state = volume.state.lock();
+        let State {
+            flushes,
+            lease_state,
+            ..
+        } = &mut *state;
+        let is_new = flushes.candidate != candidate;
+        (flushes.candidate, flushes.mode) = (candidate, mode);
+        let replica = flushes.standby(lease_state);
         let now = watchdog::now();
         let standby = state
             .lease_state
@@ -107,32 +119,43 @@ impl LeaseLoop<'_> {
         state.update_watchdog();
         let seen = (state.watchdog.is_some(), state.may_write());
         drop(state);
-        if std::mem::replace(&mut self.seen, seen) != seen {
+        if std::mem::replace(&mut self.seen, seen) != seen || is_new {
             volume.notify.notify_all();
         }
-        for message in messages {
-            match message {
-                Message::Ask { to, epoch } => drop(self.asks.send(Ask {
-                    is_fresh: replicas.get(&to).is_some_and(|replica| replica.is_fresh),
-                    to,
-                    epoch,
-                    asked: now,
-                })),
-                // State that grants another node a right must be on disk first.
-                Message::Change(request)
-                    if problem.is_none() || request == Request::ClearStandby =>
-                {
-                    volume.request(request);
-                }
-                Message::Change(_) => {}
-            }
-        }
+        let is_saved = problem.is_none();
+        self.send(messages, now, is_saved, |node| {
+            replicas.get(node).is_some_and(|it| it.is_fresh)
+        });
         if let Some(error) = problem.as_ref().filter(|_| problem != self.problem)
             && !volume.stop.is_cancelled()
         {
             error!(volume.name = %volume.name, %error, "volume replication failed on this node");
         }
         self.problem = problem;
+    }
+
+    fn send(
+        &self,
+        messages: Vec<Message>,
+        now: Duration,
+        is_saved: bool,
+        is_fresh: impl Fn(&str) -> bool,
+    ) {
+        for message in messages {
+            match message {
+                Message::Ask { to, epoch } => drop(self.asks.send(Ask {
+                    is_fresh: is_fresh(&to),
+                    to,
+                    epoch,
+                    asked: now,
+                })),
+                // State that grants another node a right must be on disk first.
+                Message::Change(request) if is_saved || request == Request::ClearStandby => {
+                    self.volume.request(request);
+                }
+                Message::Change(_) => {}
+            }
+        }
     }
 }
 

@@ -5,9 +5,10 @@
 //! - `volume`: what the threads of one volume share, and what of it is on disk.
 //! - `lease`: the thread that renews the lease, or requests a failover.
 //! - `reconciler`: the thread that brings the image to what the replica set says; `primary` is its work where this node
-//!   writes.
-//! - `original`: the image that is written to, and what was written.
+//!   writes, and `unmounting` ends that.
+//! - `original`, `tracker`: the image that is written to, and what was written.
 //! - `sender`, `link`, `receiver`, `wire`: replicas and grants between two nodes.
+//! - `flushing`, `streaming`: what a synchronous volume adds to the lease and the sender.
 //! - `group`, `group_commit`: the volumes of one task, which are replicated and fail over together.
 //! - `converter`, `growth`: the reconciler's work for a conversion, and for a larger size.
 //! - `scrubber`: compares a replica with the image from time to time.
@@ -21,6 +22,7 @@
 mod context;
 mod converter;
 mod disk_probe;
+mod flushing;
 mod group;
 mod group_commit;
 mod growth;
@@ -34,6 +36,9 @@ mod receiver;
 mod reconciler;
 mod scrubber;
 mod sender;
+mod streaming;
+mod tracker;
+mod unmounting;
 mod volume;
 mod wire;
 

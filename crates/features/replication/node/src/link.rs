@@ -8,11 +8,13 @@ use rustix::io::Errno;
 use skep_blocks::scrub::{self, Findings};
 use skep_blocks::send::Live as _;
 use skep_blocks::{BLOCK, Base, GroupSnapshot, ImageReader, Parcel, Ranges, Snapshot, hashes};
+use skep_mirror::Subscription;
 use skep_rpc::BlockingLink;
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
 use super::original::Follower;
+use super::streaming::BATCH_TIMEOUT;
 use super::volume::Volume;
 use super::wire::{self, Answer, Call, Caller as _, IMAGE_TIMEOUT, STALL_TIMEOUT, out_of_turn};
 
@@ -33,6 +35,8 @@ pub(super) struct Link {
     pub has_read: bool,
     /// The group snapshot that the replica is known to have.
     pub group_snapshot: Option<GroupSnapshot>,
+    /// Has all that the replica lacks.
+    pub subscription: Option<Subscription>,
 }
 
 /// A round that has begun.
@@ -69,6 +73,7 @@ impl Link {
             missing: Ranges::default(),
             has_read: false,
             group_snapshot: None,
+            subscription: None,
         }
     }
 
@@ -103,11 +108,31 @@ impl Link {
         self.volume.notify.notify_all();
     }
 
+    /// Whether the flushes of a synchronous volume wait for this replica.
+    pub fn is_awaited(&self) -> bool {
+        self.follower
+            .original
+            .mirror()
+            .is_some_and(|it| it.awaits(&self.node))
+    }
+
+    pub fn is_streaming(&self) -> bool {
+        self.subscription.as_ref().is_some_and(|it| it.validity()())
+    }
+
+    fn timeout(&self) -> Duration {
+        if self.is_streaming() {
+            BATCH_TIMEOUT
+        } else {
+            STALL_TIMEOUT
+        }
+    }
+
     /// Asks the other node what it has.
     pub fn open(&mut self) -> io::Result<OpenRound> {
         let connect = || wire::connect(&self.volume, &self.node, self.stop.clone());
         let mut wire = self.wire.take().map_or_else(connect, Ok)?;
-        wire.timeout = STALL_TIMEOUT;
+        wire.timeout = self.timeout();
         let volume = self.volume.id.clone();
         let Answer::Has(theirs) = wire.call(&Call::Round { volume })? else {
             return Err(out_of_turn());
@@ -140,6 +165,7 @@ impl Link {
             return Ok(Base::Snapshot(snapshot));
         }
         self.known.clear();
+        self.subscription = None;
         if let Some((replica, whole)) = self.volume.facts.lock().replicas.get_mut(&self.node)
             && theirs.is_none()
         {
@@ -167,12 +193,13 @@ impl Link {
 
     /// Whether the round needs no freeze, because nothing was written.
     pub fn is_unchanged(&mut self, base: &Base) -> io::Result<bool> {
-        if !matches!(base, Base::Snapshot(_)) {
+        if !matches!(base, Base::Snapshot(_)) || self.is_awaited() {
             return Ok(false);
         }
         // The end of each freeze writes the superblock, which has one mark. A large image has coarser marks.
         let harmless = match self.follower.original.resting() {
             Some(_) => 0,
+            None if self.follower.original.mirror().is_some() => 0,
             None => BLOCK.max(self.follower.original.size >> 24),
         };
         let round = self.follower.round();
@@ -205,7 +232,7 @@ impl Link {
     /// Compares one window with the replica, after a round that has succeeded. The next round repairs what differs.
     pub fn scrub(&mut self, offset: u64) -> io::Result<Findings> {
         let mut wire = self.wire.take().ok_or(io::ErrorKind::NotConnected)?;
-        wire.timeout = STALL_TIMEOUT;
+        wire.timeout = self.timeout();
         let volume = self.volume.id.clone();
         wire.send(&Call::Scrub { volume, offset })?;
         let original = &self.follower.original;
@@ -218,6 +245,8 @@ impl Link {
         self.missing.add_all(&self.follower.take_all()?);
         let findings = scrub::compare(&chunks, &own, &replica, &self.missing);
         self.missing.add_all(&findings.differing);
+        self.subscription
+            .take_if(|_| !findings.differing.is_empty());
         self.wire = Some(wire);
         Ok(findings)
     }

@@ -8,13 +8,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
+use skep_blocks::Ranges;
 use skep_blocks::send::Live;
-use skep_blocks::{Range, Ranges};
-use skep_runtime::image_disk::written::Written;
-use skep_runtime::image_disk::{self, Frozen, LoopDevice, watchdog};
+use skep_lease::SyncMode;
+use skep_mirror::{Mirror, Pause, Subscription};
+use skep_runtime::image_disk::{self, Frozen, watchdog};
 use skep_supervisor::Degradation;
 
 use super::context::wall_clock;
+use super::flushing;
+use super::tracker::Tracker;
 use super::volume::Volume;
 
 /// For a replica that has missed more, changes are no longer tracked: the images are compared instead.
@@ -41,10 +44,7 @@ struct Inner {
 }
 
 enum Disk {
-    Mounted {
-        device: LoopDevice,
-        written: Written,
-    },
+    Mounted(Tracker),
     /// Nothing has been written since this time.
     Resting(u64),
     /// This object no longer manages the image.
@@ -62,6 +62,7 @@ struct Missed {
 pub(super) struct Follower {
     pub original: Arc<Original>,
     id: u64,
+    node: String,
     /// A replica at this snapshot lacks only the tracked changes.
     pub origin: Option<u64>,
 }
@@ -71,6 +72,8 @@ pub(super) struct Round<'a> {
     follower: &'a Follower,
     /// The snapshot time of the last freeze, and when that was by the lease's clock.
     pub still: Cell<Option<(u64, Duration)>>,
+    /// The writes since then, if flushes wait for this replica.
+    pub subscription: Cell<Option<Subscription>>,
 }
 
 impl Original {
@@ -96,9 +99,7 @@ impl Original {
     /// An image that an earlier daemon has mounted.
     pub fn in_use(volume: &Arc<Volume>) -> io::Result<Arc<Self>> {
         let original = Self::at_rest(volume, None)?;
-        let device = original.device()?;
-        let written = Written::watch(device.minor()?, original.size)?;
-        original.inner.lock().disk = Disk::Mounted { device, written };
+        original.set_mounted(Tracker::attach(volume, original.size)?);
         Ok(original)
     }
 
@@ -111,37 +112,55 @@ impl Original {
             .degrade_after(DISK_TIMEOUT, cause)
     }
 
-    fn device(&self) -> io::Result<LoopDevice> {
-        LoopDevice::under(&self.data)?.ok_or_else(|| io::Error::other("nothing is mounted"))
+    fn set_mounted(&self, tracker: Tracker) {
+        self.inner.lock().disk = Disk::Mounted(tracker);
+        let (mirror, mode) = (self.mirror(), flushing::mode(&self.volume));
+        let mut state = self.volume.state.lock();
+        (state.flushes.mirror, state.flushes.mode) = (mirror, mode);
+        state.update_watchdog();
+        drop(state);
+        self.volume.notify.notify_all();
+    }
+
+    /// While it is mounted as a synchronous volume.
+    pub fn mirror(&self) -> Option<Arc<Mirror>> {
+        match &self.inner.lock().disk {
+            Disk::Mounted(Tracker::Mirror(mirror)) => Some(Arc::clone(mirror)),
+            _ => None,
+        }
+    }
+
+    /// Whether it is mounted, and the option `sync` has been switched since.
+    pub fn has_other_mode(&self) -> bool {
+        self.resting().is_none()
+            && self.mirror().is_some() == (flushing::mode(&self.volume) == SyncMode::Off)
+    }
+
+    /// A synchronous volume is only checked for a shutdown: a sync would wait for the replica, which may wait for the caller.
+    pub fn sync(&self) -> io::Result<()> {
+        match self.mirror() {
+            None => image_disk::sync(&self.data),
+            Some(_) if image_disk::is_in_service(&self.data) => Ok(()),
+            Some(_) => Err(rustix::io::Errno::IO.into()),
+        }
     }
 
     /// The snapshot time since which nothing was written; none while it is mounted.
     pub fn resting(&self) -> Option<u64> {
         match self.inner.lock().disk {
             Disk::Resting(at) => Some(at),
-            Disk::Mounted { .. } | Disk::Closed => None,
+            Disk::Mounted(_) | Disk::Closed => None,
         }
     }
 
     pub fn mount(&self) -> Result<(), String> {
         let _turn = self.turn.lock();
         self.inner.lock().origin = None;
-        let mut watched = Err(io::Error::other("there is no device"));
-        let mounted = image_disk::mount(&self.image, &self.data, |device| {
-            let minor = device.minor();
-            watched = minor.and_then(|minor| Written::watch(minor, self.size));
-        });
-        let disk = mounted.map_err(|error| error.to_string()).and_then(|()| {
-            let found = watched.and_then(|written| Ok((self.device()?, written)));
-            found.map_err(|error| {
-                let _ = image_disk::unmount(&self.image, &self.data);
-                format!("cannot track written blocks: {error}")
-            })
-        });
-        let mut inner = self.inner.lock();
-        match disk {
-            Ok((device, written)) => inner.disk = Disk::Mounted { device, written },
+        let is_synchronous = flushing::mode(&self.volume) != SyncMode::Off;
+        match Tracker::mount(&self.volume, self.size, is_synchronous) {
+            Ok(tracker) => self.set_mounted(tracker),
             Err(why) => {
+                let mut inner = self.inner.lock();
                 // Also a mount that fails may have written.
                 inner.disk = Disk::Resting(wall_clock());
                 let followers = inner.followers.values_mut();
@@ -155,23 +174,19 @@ impl Original {
     /// Unmounts. After an error it is unknown whether something still writes, and nothing is sent any more.
     pub fn rest(&self) -> Result<(), String> {
         let _turn = self.turn.lock();
+        flushing::release(&self.volume);
         let mut inner = self.inner.lock();
-        let written = match std::mem::replace(&mut inner.disk, Disk::Closed) {
-            Disk::Mounted { device, written } => {
-                // The kernel releases the image only when no process has the device open.
-                drop(device);
-                written
-            }
+        let tracker = match std::mem::replace(&mut inner.disk, Disk::Closed) {
+            Disk::Mounted(tracker) => tracker,
             other => {
                 inner.disk = other;
                 return Ok(());
             }
         };
-        match image_disk::unmount(&self.image, &self.data) {
-            Err(error) if !error.is_of_last_writes() => return Err(error.to_string()),
-            _ => {}
-        }
-        note(&written, self.size, &mut inner.followers);
+        note(
+            tracker.unmount(&self.volume, self.size)?,
+            &mut inner.followers,
+        );
         inner.disk = Disk::Resting(wall_clock());
         Ok(())
     }
@@ -182,7 +197,7 @@ impl Original {
         self.inner.lock().disk = Disk::Closed;
     }
 
-    pub fn follow(self: &Arc<Self>) -> Follower {
+    pub fn follow(self: &Arc<Self>, node: &str) -> Follower {
         let mut inner = self.inner.lock();
         inner.count += 1;
         let id = inner.count;
@@ -190,6 +205,7 @@ impl Original {
         Follower {
             original: Arc::clone(self),
             id,
+            node: node.to_owned(),
             origin: inner.origin,
         }
     }
@@ -197,24 +213,18 @@ impl Original {
     /// Whether it is mounted. This does not change while the caller holds the lock.
     fn is_mounted(&self) -> io::Result<bool> {
         match self.inner.lock().disk {
-            Disk::Mounted { .. } => Ok(true),
+            Disk::Mounted(_) => Ok(true),
             Disk::Resting(_) => Ok(false),
             Disk::Closed => Err(io::Error::other("this node has released the volume")),
         }
     }
 }
 
-/// Takes the kernel's marks, for all followers.
-fn note(written: &Written, size: u64, followers: &mut BTreeMap<u64, Missed>) {
-    let taken = written.take();
+/// Adds what was written to all followers.
+fn note(written: Option<Ranges>, followers: &mut BTreeMap<u64, Missed>) {
     for missed in followers.values_mut() {
-        for range in &taken.ranges {
-            missed.ranges.add(Range {
-                offset: range.offset,
-                length: range.length.min(size.saturating_sub(range.offset)),
-            });
-        }
-        missed.is_unknown |= taken.is_incomplete || missed.ranges.bytes() > MOST_MISSED;
+        written.iter().for_each(|it| missed.ranges.add_all(it));
+        missed.is_unknown |= written.is_none() || missed.ranges.bytes() > MOST_MISSED;
         if missed.is_unknown {
             missed.ranges = Ranges::default();
         }
@@ -226,6 +236,7 @@ impl Follower {
         Round {
             follower: self,
             still: Cell::new(None),
+            subscription: Cell::new(None),
         }
     }
 
@@ -234,8 +245,8 @@ impl Follower {
         let Inner {
             disk, followers, ..
         } = &mut *inner;
-        if let Disk::Mounted { written, .. } = disk {
-            note(written, self.original.size, followers);
+        if let Disk::Mounted(tracker) = disk {
+            note(tracker.take(self.original.size), followers);
         }
         look(followers.entry(self.id).or_default())
     }
@@ -246,11 +257,12 @@ impl Follower {
     }
 
     /// Takes the tracked changes. They cover every write that an earlier read may have seen, because a block is marked
-    /// before it is written, and a mount in progress is waited for.
+    /// before it is written, and a mount in progress is waited for. So are the writes in a mirror.
     pub fn take_all(&self) -> io::Result<Ranges> {
         let _turn = self.original.turn.lock();
         // Fails for an image that was released, whose writes are not tracked.
         self.original.is_mounted()?;
+        let _pause = self.original.mirror().map(|it| it.pause()).transpose()?;
         self.round().take()
     }
 
@@ -269,7 +281,7 @@ impl Drop for Follower {
 
 impl<'a> Live for Round<'a> {
     /// The file system is thawed before the lock is released.
-    type Standstill = (Option<Frozen>, MutexGuard<'a, ()>);
+    type Standstill = (Option<Frozen>, Option<Pause>, MutexGuard<'a, ()>);
 
     fn take(&self) -> io::Result<Ranges> {
         self.follower.missed(|missed| match missed.is_unknown {
@@ -283,7 +295,7 @@ impl<'a> Live for Round<'a> {
         let _slow = original.report_if_slow();
         let _turn = original.turn.lock();
         match original.is_mounted()? {
-            true => image_disk::sync(&original.data),
+            true => original.sync(),
             false => Ok(()),
         }
     }
@@ -293,8 +305,8 @@ impl<'a> Live for Round<'a> {
         let _slow = original.report_if_slow();
         let _turn = original.turn.lock();
         match &original.inner.lock().disk {
-            Disk::Mounted { device, .. } => device.settle(),
-            Disk::Resting(_) | Disk::Closed => Ok(()),
+            Disk::Mounted(Tracker::Kernel { device, .. }) => device.settle(),
+            Disk::Mounted(Tracker::Mirror(_)) | Disk::Resting(_) | Disk::Closed => Ok(()),
         }
     }
 
@@ -302,10 +314,16 @@ impl<'a> Live for Round<'a> {
         let original: &'a Original = &self.follower.original;
         let _slow = original.report_if_slow();
         let turn = original.turn.lock();
-        let frozen = original.is_mounted()?.then(|| Frozen::new(&original.data));
-        let frozen = frozen.transpose()?;
+        let (mut frozen, mut pause) = (None, None);
+        if let Some(mirror) = original.mirror() {
+            let pause = pause.insert(mirror.pause()?);
+            self.subscription
+                .set(mirror.subscribe(&self.follower.node, pause)?);
+        } else if original.is_mounted()? {
+            frozen = Some(Frozen::new(&original.data)?);
+        }
         let at = original.resting().unwrap_or_else(wall_clock);
         self.still.set(Some((at, watchdog::now())));
-        Ok((frozen, turn))
+        Ok((frozen, pause, turn))
     }
 }

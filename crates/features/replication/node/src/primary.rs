@@ -9,22 +9,24 @@ use rustix::fs::StatVfsMountFlags;
 use skep_blocks::{ReplicaImage, Snapshot};
 use skep_engine::volume::Gate;
 use skep_lease::messages::VolumeAssignment;
-use skep_lease::{Message, Writing};
+use skep_lease::{Message, SyncMode, Writing};
 use skep_runtime::device_mount::is_mounted;
-use skep_runtime::image_disk::{
-    self,
-    watchdog::{self, Watchdog},
-};
+use skep_runtime::image_disk::watchdog::{self, Watchdog};
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 
+use super::flushing;
 use super::link::Link;
 use super::original::Original;
 use super::receiver;
 use super::sender::Senders;
+use super::unmounting::{fence, release_watchdog, unmount};
 use super::volume::Volume;
 
 const NO_LEASE: &str = "this node has no lease: it reaches neither the managers nor the standby";
+const SWITCHING: &str = "the change of its option sync takes effect when its task restarts";
+/// The managers restart the task, which may take this long to stop.
+const SWITCH_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(15);
 
 /// A volume whose primary is this node. Dropping it stops replication, and leaves a mount as it is.
 pub(super) struct Primary {
@@ -36,6 +38,8 @@ pub(super) struct Primary {
     passed: Option<u64>,
     /// Set from the exit of the watchdog until the volume is mounted with a new one.
     fenced: Option<skep_supervisor::Degradation>,
+    /// Set while a task keeps the volume from switching its mode.
+    switching: Option<skep_supervisor::Degradation>,
 }
 
 impl Primary {
@@ -52,7 +56,21 @@ impl Primary {
             unmount(volume)?;
             let _files = volume.files.lock();
             let replica = receiver::open(volume).map_err(|error| error.to_string())?;
-            Original::at_rest(volume, replica.snapshot().map(|snapshot| snapshot.at))
+            // The standby of a synchronous volume has writes from after its snapshot time.
+            let is_taken = volume
+                .state
+                .lock()
+                .lease_state
+                .lease()
+                .is_some_and(|it| it.is_taken);
+            let is_exact = !is_taken || flushing::mode(volume) == SyncMode::Off;
+            Original::at_rest(
+                volume,
+                replica
+                    .snapshot()
+                    .filter(|_| is_exact)
+                    .map(|snapshot| snapshot.at),
+            )
         };
         volume.facts.lock().refusal = None;
         Ok(Self {
@@ -62,6 +80,7 @@ impl Primary {
             senders: BTreeMap::new(),
             passed: None,
             fenced: None,
+            switching: None,
         })
     }
 
@@ -98,7 +117,7 @@ impl Primary {
                 warn!(volume.name = %volume.name, "replicated volume fenced, because it might fail over to another node");
             }
             let cause = format!(
-                "volume {} is fenced: its lease expired, its watchdog exited, or its file system failed",
+                "volume {} is fenced: its lease expired, its watchdog or mirror exited, or its file system failed",
                 volume.name
             );
             self.fenced = Some(volume.context.status.degrade(cause));
@@ -122,6 +141,9 @@ impl Primary {
         if volume.has_user_left.swap(false, Ordering::Relaxed) {
             self.unmount_if_failed()?;
         }
+        if !self.unmount_to_switch()? {
+            return Ok(Err(SWITCHING.to_owned()));
+        }
         if self.original.resting().is_some() {
             if !volume.place.users().is_empty() {
                 return Ok(Err("the previous task has not stopped yet".to_owned()));
@@ -137,20 +159,38 @@ impl Primary {
         Ok(is_open.then_some(()).ok_or_else(|| NO_LEASE.to_owned()))
     }
 
+    /// False while a task uses it in the other mode.
+    fn unmount_to_switch(&mut self) -> Result<bool, String> {
+        let volume = &self.volume;
+        if self.original.has_other_mode() {
+            volume.place.set_gate(Err(SWITCHING.to_owned()));
+            if !volume.place.users().is_empty() {
+                let cause = format!("volume {}: {SWITCHING}", volume.name);
+                self.switching.get_or_insert_with(|| {
+                    volume.context.status.degrade_after(SWITCH_TIMEOUT, cause)
+                });
+                return Ok(false);
+            }
+            self.original.rest()?;
+        }
+        self.switching = None;
+        Ok(true)
+    }
+
     /// A file system that has shut down, for example on a full host disk, stays down until it is remounted.
     fn has_failed(&self) -> bool {
         let data = self.volume.place.data();
         let is_read_only = |it: rustix::fs::StatVfs| it.f_flag.contains(StatVfsMountFlags::RDONLY);
         self.original.resting().is_none()
-            && (image_disk::sync(&data).is_err()
-                || rustix::fs::statvfs(&data).is_ok_and(is_read_only))
+            && (self.original.sync().is_err() || rustix::fs::statvfs(&data).is_ok_and(is_read_only))
     }
 
     /// Whether the file system has failed under a task that keeps running, and the host's disk has space again.
     fn can_recover_by_remount(&self) -> bool {
         let volume = &self.volume;
         let is_suspect = std::mem::take(&mut volume.facts.lock().has_disk_error);
-        is_suspect && volume.has_space(0) && self.has_failed()
+        // A stream does not notice it.
+        (is_suspect || self.original.mirror().is_some()) && volume.has_space(0) && self.has_failed()
     }
 
     fn unmount_if_failed(&self) -> Result<(), String> {
@@ -213,7 +253,7 @@ impl Primary {
                     .replicas
                     .entry(node.clone())
                     .or_default();
-                let link = Link::new(volume, node, self.original.follow(), stop.clone());
+                let link = Link::new(volume, node, self.original.follow(node), stop.clone());
                 self.all_senders.start(link)?;
                 self.senders.insert(node.clone(), stop);
             }
@@ -301,61 +341,4 @@ impl Drop for Primary {
         self.volume.notify.notify_all();
         self.original.close();
     }
-}
-
-/// Ends all writing to the volume, and logs a failure. Returns whether it worked. The caller unmounts in either case.
-fn fence(volume: &Volume) -> bool {
-    let data = volume.place.data();
-    match watchdog::fence(&data) {
-        Err(error) if is_mounted(&data) => {
-            error!(volume.name = %volume.name, %error, "fencing of a replicated volume failed, its task may still write");
-            false
-        }
-        Ok(()) | Err(_) => true,
-    }
-}
-
-/// Makes sure that nothing writes to the image, whatever has it open. There must be no [`Primary`].
-pub(super) fn unmount(volume: &Volume) -> Result<(), String> {
-    let (image, data) = (volume.place.image(), volume.place.data());
-    if is_mounted(&data) {
-        if !volume.place.users().is_empty() {
-            fence(volume);
-        }
-        match image_disk::unmount(&image, &data) {
-            Err(error) if !error.is_of_last_writes() => return Err(error.to_string()),
-            _ => {}
-        }
-    } else if image.exists() {
-        image_disk::end_others(&image).map_err(|error| error.to_string())?;
-    }
-    release_watchdog(volume)
-}
-
-/// Readies the image for a change that is not tracked, after which the replicas are compared with it. There must be no
-/// [`Primary`].
-pub(super) fn take_offline(volume: &Volume) -> Result<(), String> {
-    if !volume.place.is_placed() {
-        return Ok(());
-    }
-    unmount(volume)?;
-    let _files = volume.files.lock();
-    receiver::open(volume).map_err(|error| error.to_string())?;
-    volume.become_original()
-}
-
-/// For a volume that is not mounted.
-fn release_watchdog(volume: &Volume) -> Result<(), String> {
-    let (socket, watchdog) = (
-        volume.watchdog_socket(),
-        volume.state.lock().watchdog.take(),
-    );
-    if let Some(watchdog) = watchdog.or_else(|| Watchdog::find(&socket, &volume.place.data())) {
-        let released = watchdog.release();
-        if released.map_err(|error| format!("its watchdog does not exit: {error}"))? {
-            warn!(volume.name = %volume.name, "fencing process of a replicated volume did not respond, and was killed");
-        }
-    }
-    let _ = std::fs::remove_file(socket);
-    Ok(())
 }

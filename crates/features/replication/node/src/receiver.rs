@@ -3,7 +3,9 @@
 use std::io::{self, ErrorKind, Write as _};
 use std::sync::Arc;
 
-use skep_blocks::{Base, ImageReader, Parcel, ReplicaError, ReplicaImage, Snapshot, hashes, scrub};
+use skep_blocks::{
+    Base, ImageReader, InPlaceWriter, Parcel, ReplicaError, ReplicaImage, Snapshot, hashes, scrub,
+};
 use skep_rpc::BlockingLink;
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
@@ -96,7 +98,7 @@ fn round(volume: &Volume, wire: &mut BlockingLink) -> io::Result<Snapshot> {
     let known = known.map_err(|error| refuse(volume, error.to_string()))?;
     wire.send(&Answer::Has(known))?;
     wire.timeout = IMAGE_TIMEOUT;
-    let mut own = None;
+    let (mut own, mut in_place) = (None, None);
     let snapshot = loop {
         match wire.receive()? {
             Call::Compare => own = Some(hashes::of(&mut ImageReader::open(&replica.image())?)?),
@@ -114,6 +116,16 @@ fn round(volume: &Volume, wire: &mut BlockingLink) -> io::Result<Snapshot> {
                 let confirmed = replica.confirm(snapshot);
                 confirmed.map_err(|error| refuse(volume, error.to_string()))?;
                 break snapshot;
+            }
+            Call::Batch if known.is_some() => {
+                let writer = in_place
+                    .take()
+                    .map_or_else(|| InPlaceWriter::open(&replica), Ok);
+                match writer.and_then(|it| in_place.insert(it).write(&mut *wire)) {
+                    Ok(()) => wire.send(&Answer::Ready)?,
+                    Err(ReplicaError::Receive(error)) => return Err(error),
+                    Err(error) => return Err(refuse(volume, error.to_string())),
+                }
             }
             Call::Parcel { parcel, bytes } => {
                 break receive(volume, &replica, wire, &parcel, bytes)?;

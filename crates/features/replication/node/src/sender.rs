@@ -19,6 +19,7 @@ use tokio_util::sync::CancellationToken;
 use super::context::wall_clock;
 use super::link::{Confirmed, Link, OpenRound};
 use super::scrubber::Scrubber;
+use super::streaming;
 use super::volume::Volume;
 use super::wire::Call;
 
@@ -45,6 +46,8 @@ struct Schedule {
     due: Duration,
     /// Since when the image had been unmounted at the last round.
     tried: Option<u64>,
+    /// Replaces `due` after a successful round, while flushes wait for the replica.
+    urgent: Option<Duration>,
     calling: Backoff,
     reading: Backoff,
 }
@@ -55,6 +58,7 @@ impl Senders {
         let schedule = Schedule {
             due: Duration::ZERO,
             tried: None,
+            urgent: None,
             calling: Backoff::polling(Duration::from_millis(20), Duration::from_secs(1)),
             reading: Backoff::polling(Duration::from_millis(200), Duration::from_secs(30)),
         };
@@ -78,7 +82,14 @@ impl Senders {
         while !sender.stop.is_cancelled() {
             let pause = sender.until_due();
             match pause.is_zero().then(|| self.group_of(sender)) {
-                Some(Some(group)) => run_round(&group),
+                Some(Some(group)) => {
+                    run_round(&group);
+                    // The rounds of a stream have no pause between them.
+                    let link = &mut sender.state.lock().0;
+                    if link.is_streaming() {
+                        scrubber.step(link);
+                    }
+                }
                 Some(None) => sender.volume.notify.wait(&mut heard, SIBLING_PAUSE),
                 None => {
                     let scrub_pause = scrubber.step(&mut sender.state.lock().0);
@@ -126,6 +137,10 @@ impl Schedule {
         match link.follower.original.resting() {
             // The last changes go at once: a task waits for them.
             resting @ Some(_) if resting != self.tried => Duration::ZERO,
+            _ if link.is_awaited() => self
+                .urgent
+                .unwrap_or(self.due)
+                .saturating_sub(watchdog::now()),
             _ => self.due.saturating_sub(watchdog::now()),
         }
     }
@@ -144,9 +159,18 @@ fn run_round(group: &[Arc<Sender>]) {
         links.push(link);
     }
     let outcome = round(&mut links);
+    // A stream needs all volumes of the group. Otherwise each round confirms the flushes before it.
+    let is_streaming = outcome.is_ok() && links.iter().all(|link| link.is_streaming());
+    let pause = if is_streaming {
+        Duration::ZERO
+    } else {
+        SIBLING_PAUSE
+    };
     let has_read = links.iter().any(|link| link.has_read);
     for (number, (link, schedule)) in locks.iter_mut().map(|it| &mut **it).enumerate() {
         let outcome = outcome.as_ref().map(|all| &all[number]);
+        schedule.urgent = outcome.is_ok().then(|| watchdog::now() + pause);
+        link.subscription.take_if(|_| !is_streaming);
         schedule.due = match outcome {
             Ok(confirmed) => {
                 schedule.calling.reset();
@@ -160,7 +184,9 @@ fn run_round(group: &[Arc<Sender>]) {
         if outcome.is_err() {
             (link.wire, link.group_snapshot) = (None, None);
         }
-        link.tell(outcome);
+        if !outcome.is_err_and(streaming::is_interrupted) {
+            link.tell(outcome);
+        }
     }
 }
 
@@ -172,6 +198,7 @@ fn round(links: &mut [&mut Link]) -> io::Result<Vec<Confirmed>> {
         // A whole image cannot be staged. It goes first and alone, and does not count as a replica of the group yet.
         if is_group && round.base == Base::Nothing {
             send_changes(&mut [&mut **link], vec![round], None)?;
+            link.subscription = None;
             round = link.open()?;
         }
         rounds.push(round);
@@ -181,6 +208,10 @@ fn round(links: &mut [&mut Link]) -> io::Result<Vec<Confirmed>> {
         .filter(|it| it.volumes == links.len());
     let is_consistent =
         !is_group || last.is_some() && links.iter().all(|link| link.group_snapshot == last);
+    if is_consistent && links.iter().all(|link| link.is_streaming()) {
+        return streaming::send(links, rounds);
+    }
+    links.iter_mut().for_each(|link| link.subscription = None);
     let (now, whole) = (wall_clock(), watchdog::now());
     let times = links.iter().map(|link| link.follower.original.resting());
     let times: Vec<u64> = times.map(|resting| resting.unwrap_or(now)).collect();
@@ -193,7 +224,12 @@ fn round(links: &mut [&mut Link]) -> io::Result<Vec<Confirmed>> {
             id: RandomState::new().hash_one(now),
             volumes: links.len(),
         });
-        return send_changes(links, rounds, group);
+        let confirmed = send_changes(links, rounds, group)?;
+        links
+            .iter_mut()
+            .flat_map(|it| &mut it.subscription)
+            .try_for_each(|it| it.confirm())?;
+        return Ok(confirmed);
     }
     let confirm = |((link, mut round), at): ((&mut &mut Link, OpenRound), u64)| {
         let epoch = round.epoch;
@@ -249,6 +285,10 @@ fn send_changes(
         });
         sent.push(transfer.sent);
         ended = ended.and_then(|()| transfer.sink.end(at).map(drop));
+    }
+    let subscriptions = Vec::from_iter(lives.into_iter().map(|it| it.subscription.into_inner()));
+    for (link, subscription) in links.iter_mut().zip(subscriptions) {
+        link.subscription = subscription;
     }
     let parts = links.iter_mut().zip(rounds).zip(&confirmed).zip(&sent);
     for (((link, round), confirmed), sent) in parts {

@@ -12,17 +12,20 @@ use skep_blocks::ReplicaImage;
 use skep_engine::volume::ReplicatedVolume;
 use skep_files::Durability;
 use skep_lease::messages::{NodeMessage, ReplicaReport, Report, Scrub, VolumeAssignment};
-use skep_lease::{LeaseState, Request, Saved, VolumeOptions, Writing};
+use skep_lease::{LeaseState, Request, Saved, SyncMode, VolumeOptions, Writing};
 use skep_runtime::image_disk::watchdog::{self, Watchdog};
 use tokio_util::sync::CancellationToken;
 use tracing::error;
 
 use super::context::Context;
 use super::disk_probe::{self, DiskHealth};
+use super::flushing::FlushControl;
 use super::notify::Notify;
 
 /// The space on the host's disk that a volume leaves free.
 const SPARE_BYTES: u64 = 64 << 20;
+/// Flushes wait for a stalled standby until it exceeds the maximum lag, so this limits that.
+const MAX_STALL: Duration = Duration::from_secs(10);
 
 /// By their ids.
 pub(super) type AllVolumes = Arc<Mutex<BTreeMap<String, Arc<Volume>>>>;
@@ -72,6 +75,7 @@ pub(super) struct State {
     /// The managers name this node for the volume, or have not been heard yet.
     pub is_listed: bool,
     pub watchdog: Option<Watchdog>,
+    pub flushes: FlushControl,
     /// Set while the image is a replica that may be written over. Cancelling it ends the round that is being received.
     pub round: Option<CancellationToken>,
     /// When the primary last asked for a grant.
@@ -150,6 +154,7 @@ impl Volume {
                 lease_state,
                 is_listed: true,
                 watchdog: None,
+                flushes: FlushControl::default(),
                 round: None,
                 heard: None,
             }),
@@ -214,7 +219,11 @@ impl Volume {
     }
 
     pub fn options(&self) -> VolumeOptions {
-        self.options.lock().clone()
+        let mut options = self.options.lock().clone();
+        if options.sync != SyncMode::Off {
+            options.every = options.every.min(MAX_STALL);
+        }
+        options
     }
 
     /// Records that the image is about to be written to, so that it is no longer taken for a replica.
@@ -277,6 +286,10 @@ impl Volume {
         self.context.sockets.join(&self.id[..12])
     }
 
+    pub fn mirror_socket(&self) -> PathBuf {
+        self.watchdog_socket().with_extension("m")
+    }
+
     /// Saves the state to disk, if it has changed.
     pub fn save(&self, state: &mut State) -> Result<(), String> {
         state.record.lease.clone_from(state.lease_state.saved());
@@ -331,8 +344,12 @@ impl State {
         self.lease_state.writing(watchdog::now()) != Writing::Forbidden
     }
 
-    /// Gives the watchdog the deadline for writing. Without a watchdog nothing is mounted, or the reconciler fences it.
+    /// Gives the watchdog the deadline for writing, and the mirror its replica. Without a watchdog
+    /// nothing is mounted, or the reconciler fences it.
     pub fn update_watchdog(&mut self) {
+        if self.flushes.update(&self.lease_state).is_err() {
+            self.watchdog = None;
+        }
         let Some(watchdog) = &mut self.watchdog else {
             return;
         };

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! round:  Round -> Has, [Compare, Hashes -> Hashes + bytes], then Unchanged -> Has, or Parcel -> Ready, pieces -> Has
+//! stream: Round -> Has, any number of Batch + pieces -> Ready, then Unchanged -> Has
 //! scrub:  Scrub -> Checksums, between two rounds
 //! ```
 
@@ -41,6 +42,8 @@ pub(super) enum Call {
         /// About as much follows.
         bytes: u64,
     },
+    /// Write the pieces that follow in place, and sync them.
+    Batch,
     /// Read one window of the replica. Earlier releases refuse it.
     Scrub {
         volume: String,

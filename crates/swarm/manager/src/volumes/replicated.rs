@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use skep_lease::{DRIVER, Member, OBSTACLE_LABEL, ReplicaSet, VolumeRecord as _, replica_set};
+use skep_objects::capabilities::Capability;
 use skep_objects::swarmkit::{Mount, Node, Service, Volume, mount, node_status};
 use skep_store::{StoreObject as _, Tx, TxError, View};
 
@@ -130,6 +131,20 @@ pub fn architectures_for(view: &View, copies: u8) -> Result<Vec<String>, String>
         "copies={copies} needs {copies} nodes{alike} that can store the volume, and the swarm has {most}{}",
         reasons.concat()
     ))
+}
+
+/// Refuses the option `sync` unless every node that may get the volume supports it. An earlier release would ignore the change.
+pub fn check_sync(view: &View) -> Result<(), String> {
+    match view
+        .nodes()
+        .find(|it| blocker(it).is_none() && it.lacks(Capability::SyncVolumes))
+    {
+        Some(node) => Err(format!(
+            "{} does not support the option sync: upgrade it, or provide /dev/fuse and restart its daemon",
+            host(node)
+        )),
+        None => Ok(()),
+    }
 }
 
 #[cfg(any(test, feature = "testing"))]

@@ -2,9 +2,10 @@
 //! and twenty deaths of its node; and backups beside restic. It fails if a row is lost that should not be, or two databases take rows at once.
 //!
 //! `SKEP_BENCH_QUICK=1` only shows that it runs. `SKEP_PROGRAM` names another program than that of the packages.
-//! `SKEP_BENCH_BACKUPS=1` measures only the backups.
+//! `SKEP_BENCH_BACKUPS=1` measures only the backups, and `SKEP_BENCH_SYNC=1` only a synchronous volume.
 
 mod backups;
+mod synchronous;
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -59,6 +60,10 @@ fn main() -> Result<()> {
     let program = program.map_or_else(skep_bench::program, Ok)?;
     if std::env::var_os("SKEP_BENCH_BACKUPS").is_some() {
         return backups::compare(&program, size.files);
+    }
+    synchronous::compare(&program, &size)?;
+    if std::env::var_os("SKEP_BENCH_SYNC").is_some() {
+        return Ok(());
     }
     transactions(&program, &size)?;
     backups::compare(&program, size.files)?;

@@ -17,9 +17,10 @@ use tracing::warn;
 use self::report::whereabouts;
 use super::converter::Converter;
 use super::growth::{GROWING, Growth};
-use super::primary::{self, Primary};
+use super::primary::Primary;
 use super::receiver;
 use super::sender::Senders;
+use super::unmounting;
 use super::volume::{AllVolumes, Volume};
 
 /// Replicas grow old without an event, and what has failed is tried again.
@@ -185,13 +186,17 @@ impl Reconciler<'_> {
         }
         volume.place.set_gate(gate.clone());
         if volume.place.is_placed() {
-            // No other node writes, so the task may shut down gracefully.
-            if volume.state.lock().lease_state.is_primary() && !volume.place.users().is_empty() {
+            // No other node writes, so the task may shut down gracefully. In strict mode it could wait for a flush forever.
+            let is_strict = super::flushing::mode(volume) == skep_lease::SyncMode::Strict;
+            if !is_strict
+                && volume.state.lock().lease_state.is_primary()
+                && !volume.place.users().is_empty()
+            {
                 return Ok(gate);
             }
             self.primary = None;
             volume.facts.lock().replicas.clear();
-            primary::unmount(volume)?;
+            unmounting::unmount(volume)?;
             self.give_up(role, assignment)?;
         }
         if role == Role::Replica {
@@ -225,7 +230,7 @@ impl Reconciler<'_> {
                     }
                 } else if converter.progress() == ConversionProgress::Copied {
                     (self.primary, self.growth) = Default::default();
-                    primary::take_offline(volume)?;
+                    unmounting::take_offline(volume)?;
                     converter.finish(volume, assignment)?;
                 }
                 return Ok(Some(closed));

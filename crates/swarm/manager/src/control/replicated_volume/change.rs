@@ -3,7 +3,7 @@
 use skep_lease::conversion::{FROM_OPTION, LABELS_OPTION, SOURCES_OPTION};
 use skep_lease::replica_set::{driver_of, options_of};
 use skep_lease::{
-    Conversion, ConversionKind, DRIVER, ReplicaSet, VolumeOptions, VolumeRecord as _,
+    Conversion, ConversionKind, DRIVER, ReplicaSet, SyncMode, VolumeOptions, VolumeRecord as _,
 };
 use skep_objects::swarmkit::{Driver, Mount, ServiceSpec, Volume, node_status::State};
 use skep_store::{StoreObject as _, Tx, View};
@@ -149,7 +149,7 @@ fn to_local(
 }
 
 /// Gives a volume other options. A conversion to a replicated volume begins again if it has failed, or was for another
-/// size. Returns whether the image has to grow.
+/// size. Returns whether the image has to be remounted.
 pub(super) fn options(
     tx: &mut Tx,
     volume: &Volume,
@@ -186,6 +186,11 @@ pub(super) fn options(
             "its size can only grow, and cannot be added or left out",
         ));
     }
+    let is_sync = |it: &VolumeOptions| it.sync != SyncMode::Off;
+    let switches = old.as_ref().is_some_and(is_sync) != is_sync(&new);
+    if switches && is_sync(&new) {
+        nodes::check_sync(tx).map_err(|why| invalid(name, why))?;
+    }
     if old.is_none_or(|old| new.copies > old.copies) {
         nodes::architectures_for(tx, new.copies).map_err(|why| invalid(name, why))?;
     }
@@ -196,7 +201,7 @@ pub(super) fn options(
         volume.spec.get_or_insert_default().driver = Some(driver);
         state.write(volume);
     })?;
-    Ok(grows && state.is_made)
+    Ok((grows || switches) && state.is_made)
 }
 
 fn refuse_removed(volume: &Volume) -> Answer<()> {

@@ -6,7 +6,7 @@ mod change;
 use skep_lease::VolumeRecord as _;
 use skep_lease::conversion::{FROM_OPTION, LABELS_OPTION, SOURCES_OPTION};
 use skep_lease::replica_set::{self, asks_for_replication, driver_of, mounts};
-use skep_lease::{Conversion, ConversionKind, DRIVER, ReplicaSet, VolumeOptions};
+use skep_lease::{Conversion, ConversionKind, DRIVER, ReplicaSet, SyncMode, VolumeOptions};
 use skep_objects::autoscale::Autoscale;
 use skep_objects::ids::new_id;
 use skep_objects::swarmkit::service_spec::Mode;
@@ -33,9 +33,14 @@ pub fn create(tx: &mut Tx, annotations: Annotations, driver: Driver) -> Answer<V
     match named(tx, &name).cloned() {
         Some(known) => {
             if change::options(tx, &known, &driver, &new_id())? {
-                // The image grows between two tasks.
+                // The image grows, or changes its mode, between two tasks.
                 nodes::restart_user(tx, &name)?;
             }
+            // The others may be about to be switched too.
+            let spec = service_with(tx, &name, None).and_then(|it| it.spec.as_ref());
+            spec.map_or(Ok(()), |spec| {
+                refuse_beside_sync(tx, spec, |it| it.copies == 1)
+            })?;
         }
         None => {
             if let Some(other) = service_with(tx, &name, None) {
@@ -75,6 +80,9 @@ fn store_new(
     }
     let options = VolumeOptions::parse(&driver.options).map_err(|why| invalid(&name, why))?;
     nodes::architectures_for(tx, options.copies).map_err(|why| invalid(&name, why))?;
+    if options.sync != SyncMode::Off {
+        nodes::check_sync(tx).map_err(|why| invalid(&name, why))?;
+    }
     let mut sources = sources.split_whitespace().map(str::to_owned);
     let source = sources.next();
     let mut replica_set = ReplicaSet {
@@ -156,7 +164,34 @@ pub fn declare(tx: &mut Tx, spec: &mut ServiceSpec, id: &str) -> Answer<()> {
             return Err(invalid(name, why));
         }
     }
-    Ok(())
+    refuse_beside_sync(tx, spec, |it| it.sync == SyncMode::Off)
+}
+
+/// A task's volumes fail over at one point in time, so none can lag behind a synchronous one.
+fn refuse_beside_sync(
+    view: &skep_store::View,
+    spec: &ServiceSpec,
+    is_refused: fn(&VolumeOptions) -> bool,
+) -> Answer<()> {
+    let mounts = mounts(spec.task.as_deref())
+        .iter()
+        .filter(|it| it.r#type() == mount::Type::Volume);
+    let mut all = mounts.filter_map(|it| {
+        Some((
+            &it.source,
+            skep_lease::replica_set::options_of(named(view, &it.source)?)?,
+        ))
+    });
+    let synchronous = all.clone().find(|it| it.1.sync != SyncMode::Off);
+    match synchronous.zip(all.find(|it| is_refused(&it.1))) {
+        Some(((other, _), (name, _))) => Err(invalid(
+            name,
+            format!(
+                "its task also has {other}: set the option sync on both volumes, or on neither"
+            ),
+        )),
+        None => Ok(()),
+    }
 }
 
 /// The mounts of a spec. The spec itself loses the options that are not to be stored.

@@ -37,7 +37,7 @@ fn swarm() -> Sim {
                     .get_or_insert_default();
                 engine
                     .labels
-                    .extend(skep_objects::capabilities::own_labels());
+                    .extend(skep_objects::capabilities::own_labels(true));
             })
         });
     }

@@ -1,0 +1,151 @@
+//! PostgreSQL on volumes with the option `sync`.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, SystemTime};
+
+use skep_testkit::database::{self, VOLUME, Writers, await_standby, row_after};
+use skep_testkit::{Cluster, eventually};
+
+use crate::replication::{SKEP, await_text, docker};
+
+fn deploy(cluster: &Cluster, options: &str) {
+    let volume = format!("{{driver: skep, driver_opts: {{copies: '2', {options}}}}}");
+    database::deploy(&cluster.hosts[0], &volume, "node.role == worker");
+}
+
+fn start(options: &str) -> (Cluster, Writers) {
+    let cluster = Cluster::standard().start(SKEP).unwrap();
+    database::import(&cluster).unwrap();
+    deploy(&cluster, options);
+    let writers = Writers::start(&cluster.hosts);
+    (cluster, writers)
+}
+
+/// Returns the indices of the primary and the standby.
+pub(super) fn await_pair(cluster: &Cluster, writers: &Writers) -> (usize, usize) {
+    let primary = await_standby(cluster, writers);
+    let standby = || {
+        database::copy_in(
+            cluster,
+            &database::status(&cluster.hosts[0], VOLUME),
+            "can take over",
+        )
+    };
+    (primary, eventually("there is a standby", standby).0)
+}
+
+/// Cuts off the primary, whose clients keep writing. Returns how many of their rows the failover has lost.
+fn fail_over(cluster: &Cluster, writers: &Writers) -> usize {
+    let failure = (await_standby(cluster, writers), SystemTime::now());
+    cluster.disconnect(failure.0).unwrap();
+    let loss = database::await_failover(cluster, writers, failure, &BTreeSet::new()).unwrap();
+    cluster.reconnect(failure.0).unwrap();
+    loss.lost.len()
+}
+
+#[test]
+fn a_failover_loses_rows_only_after_sync_is_switched_off() {
+    let (cluster, writers) = start("size: 256m");
+    writers.await_restart(|| deploy(&cluster, "size: 256m, sync: 'true'"));
+    assert_eq!(fail_over(&cluster, &writers), 0);
+    writers.await_restart(|| deploy(&cluster, "size: 512m, sync: 'true'"));
+    assert_eq!(fail_over(&cluster, &writers), 0);
+    let change = format!("volume create -d skep -o copies=2 -o size=512m {VOLUME}");
+    writers.await_restart(|| _ = docker(&cluster.hosts[0], &change).ok());
+    assert_ne!(fail_over(&cluster, &writers), 0);
+}
+
+#[test]
+fn the_task_outlasts_both_daemons_and_a_stale_replica_is_not_promoted() {
+    let (mut cluster, writers) = start("sync: 'true'");
+    let (primary, standby) = await_pair(&cluster, &writers);
+    let started = |cluster: &Cluster| {
+        database::query(&cluster.hosts[primary], "select pg_postmaster_start_time()").unwrap()
+    };
+    let before = started(&cluster);
+    for index in [primary, standby] {
+        cluster.hosts[index].stop();
+        writers.await_host();
+        cluster.hosts[index].start().unwrap();
+        await_standby(&cluster, &writers);
+    }
+    cluster.disconnect(standby).unwrap();
+    writers.await_host();
+    await_text(
+        &cluster.hosts[0],
+        &format!("volume inspect {VOLUME}"),
+        "is behind",
+    );
+    assert_eq!(started(&cluster), before);
+
+    cluster.hosts[primary].lose_power();
+    cluster.reconnect(standby).unwrap();
+    await_text(
+        &cluster.hosts[0],
+        "service ps --no-trunc shop_db",
+        "no replica is known to be",
+    );
+    cluster.hosts[primary].start().unwrap();
+    database::check_nothing_lost(
+        &cluster.hosts[writers.await_host()],
+        &writers,
+        &BTreeSet::new(),
+    )
+    .unwrap();
+}
+
+#[test]
+fn a_strict_volume_acknowledges_nothing_without_a_replica() {
+    let (cluster, writers) = start("sync: strict");
+    let client = &cluster.hosts[0];
+    let stall = || {
+        let (_, standby) = await_pair(&cluster, &writers);
+        cluster.disconnect(standby).unwrap();
+        let since = SystemTime::now();
+        await_text(client, &format!("volume inspect {VOLUME}"), "\"behind\"");
+        std::thread::sleep(Duration::from_secs(2));
+        assert!(writers.rows().iter().all(|it| it.sent < since));
+        standby
+    };
+    cluster.reconnect(stall()).unwrap();
+    let primary = await_standby(&cluster, &writers);
+    cluster.disconnect(primary).unwrap();
+    await_text(client, &format!("volume inspect {VOLUME}"), "Takeover");
+    // The new primary needs it as its replica.
+    cluster.reconnect(primary).unwrap();
+    database::check_nothing_lost(
+        &cluster.hosts[writers.await_host()],
+        &writers,
+        &BTreeSet::new(),
+    )
+    .unwrap();
+    stall();
+    docker(
+        client,
+        &format!("volume create -d skep -o copies=2 -o sync=true {VOLUME}"),
+    )
+    .ok();
+    row_after(&writers, SystemTime::now(), None);
+}
+
+#[test]
+fn a_strict_volume_is_remounted_after_a_failure_and_released_when_its_node_leaves() {
+    let (cluster, writers) = start("sync: strict");
+    let (primary, _) = await_pair(&cluster, &writers);
+    let host = &cluster.hosts[primary];
+    let data = host.data_root().join(format!("volumes/{VOLUME}/_data"));
+    writers.await_restart(|| skep_runtime::image_disk::end_writing(&data).unwrap());
+    database::check_nothing_lost(host, &writers, &BTreeSet::new()).unwrap();
+
+    cluster
+        .disconnect(await_pair(&cluster, &writers).1)
+        .unwrap();
+    await_text(
+        &cluster.hosts[0],
+        &format!("volume inspect {VOLUME}"),
+        "is behind",
+    );
+    docker(host, "swarm leave --force").ok();
+    await_text(host, "volume ls -q --filter label=skep.set-aside", VOLUME);
+    assert_eq!(super::fencing::helper(host, "volume-mirror"), None);
+}
