@@ -2,12 +2,12 @@
 
 use std::fs::File;
 use std::io::Read;
-use std::os::unix::fs::FileExt as _;
 use std::path::PathBuf;
 
-use rustix::fs::{Advice, fadvise};
+use rustix::fs::{OFlags, fcntl_setfl};
 use skep_files::FileError;
 
+use crate::direct_io::write_direct;
 use crate::stream::{Piece, PieceReader};
 use crate::{ReplicaError, ReplicaImage};
 
@@ -26,6 +26,8 @@ impl InPlaceWriter {
             .open(&path)
             .and_then(|it| Ok((it.metadata()?.len(), it)));
         let (size, image) = opened.map_err(FileError::on("open", &path))?;
+        // The page cache may be full of another synchronous volume's writes, which wait for the sender's node in turn.
+        fcntl_setfl(&image, OFlags::DIRECT).map_err(FileError::on("use direct I/O on", &path))?;
         Ok(Self { path, image, size })
     }
 
@@ -34,9 +36,10 @@ impl InPlaceWriter {
         let mut pieces = PieceReader::new(from, self.size);
         loop {
             let written = match pieces.read().map_err(ReplicaError::Receive)? {
-                Piece::Data(offset, data) => self.image.write_all_at(data, offset),
+                Piece::Data(offset, data) => write_direct(&self.image, data, offset),
                 // A hole would free reserved space, and the next commit there would have to allocate it.
-                Piece::Zeros(range) => self.image.write_all_at(
+                Piece::Zeros(range) => write_direct(
+                    &self.image,
                     &vec![0; usize::try_from(range.length).unwrap_or(0)],
                     range.offset,
                 ),
@@ -48,12 +51,5 @@ impl InPlaceWriter {
             .image
             .sync_data()
             .map_err(FileError::on("sync", &self.path))?)
-    }
-}
-
-impl Drop for InPlaceWriter {
-    fn drop(&mut self) {
-        // Nothing reads a replica, and a small write to a large cached page would write all of that.
-        let _ = fadvise(&self.image, 0, None, Advice::DontNeed);
     }
 }

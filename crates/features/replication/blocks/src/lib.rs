@@ -12,6 +12,7 @@
 //! **Invariants.** A replica is a snapshot of the whole file system, also after a crash of its node. The file system is
 //! frozen only while the last changes are read into memory, never for the network.
 
+pub mod direct_io;
 #[doc(hidden)]
 pub mod fuzz;
 pub mod hashes;

@@ -11,11 +11,11 @@ use fuser::{
     KernelConfig, LockOwner, OpenFlags, ReplyAttr, ReplyData, ReplyEmpty, ReplyOpen, ReplyWrite,
     Request, WriteFlags,
 };
+use skep_blocks::direct_io::{with_buffer, write_direct};
 
 use crate::write_log::WriteLog;
 
 const MAX_WRITE: u32 = 256 << 10;
-const ALIGNMENT: usize = 4096;
 /// The image grows only while it is unmounted.
 const ATTRIBUTE_TTL: Duration = Duration::from_secs(1 << 30);
 
@@ -25,13 +25,6 @@ pub(crate) struct ImageFile {
     pub log: Arc<WriteLog>,
     /// Ends the process. After a failed write or sync, the content of the image is unknown.
     pub exit: mpsc::Sender<io::Result<()>>,
-}
-
-/// Direct I/O needs an aligned address.
-fn with_buffer<T>(length: usize, work: impl FnOnce(&mut [u8]) -> T) -> T {
-    let mut buffer = vec![0; length + ALIGNMENT];
-    let start = buffer.as_ptr().align_offset(ALIGNMENT);
-    work(&mut buffer[start..start + length])
 }
 
 impl Filesystem for ImageFile {
@@ -100,12 +93,8 @@ impl Filesystem for ImageFile {
         _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
-        let store = |buffer: &mut [u8]| {
-            buffer.copy_from_slice(data);
-            self.image.write_all_at(buffer, offset)
-        };
         match self.log.write(offset, data, || {
-            with_buffer(data.len(), store).unwrap_or_else(|it| self.fail(it))
+            write_direct(&self.image, data, offset).unwrap_or_else(|it| self.fail(it))
         }) {
             Ok(()) => reply.written(u32::try_from(data.len()).unwrap_or(0)),
             Err(_) => reply.error(Errno::EIO),

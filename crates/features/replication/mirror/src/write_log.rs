@@ -13,6 +13,8 @@ use skep_lease::{FlushBarrier, Flushing};
 const MAX_BUFFERED: usize = 1 << 20;
 /// This much is sent without a flush.
 const BATCH_BYTES: usize = MAX_BUFFERED / 2;
+/// Then the subscription ends. The daemon may be waiting for memory that only these writes can free.
+const SUBSCRIBER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Beyond this, the images have to be compared.
 const MAX_RANGES: usize = 100_000;
 
@@ -76,13 +78,19 @@ impl WriteLog {
     /// `store` writes the data to the image.
     pub fn write(&self, offset: u64, data: &[u8], store: impl FnOnce()) -> io::Result<()> {
         let mut state = self.state.lock();
-        self.writable.wait_while(&mut state, |it| {
-            it.pauses > 0
-                || it
-                    .buffer
-                    .as_ref()
-                    .is_some_and(|it| it.bytes >= MAX_BUFFERED)
-        });
+        let is_full = |it: &mut State| {
+            it.buffer
+                .as_ref()
+                .is_some_and(|it| it.bytes >= MAX_BUFFERED)
+        };
+        if self
+            .writable
+            .wait_while_for(&mut state, is_full, SUBSCRIBER_TIMEOUT)
+            .timed_out()
+        {
+            self.replace_buffer(&mut state, None);
+        }
+        self.writable.wait_while(&mut state, |it| it.pauses > 0);
         state.in_flight += 1;
         drop(state);
         store();
