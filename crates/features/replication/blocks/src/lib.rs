@@ -10,7 +10,7 @@
 //! - [`scrub`]: compares a part of them, to find damage.
 //!
 //! **Invariants.** A replica is a snapshot of the whole file system, also after a crash of its node. The file system is
-//! frozen only while the last changes are read into memory, never for the network.
+//! frozen only while the last changes are read, never for the network.
 
 pub mod direct_io;
 #[doc(hidden)]
@@ -22,6 +22,7 @@ mod reader;
 mod replica;
 pub mod scrub;
 pub mod send;
+mod spool;
 pub mod stream;
 
 pub use in_place::InPlaceWriter;

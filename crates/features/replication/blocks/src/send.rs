@@ -5,16 +5,20 @@
 //! consistent with each other.
 
 use std::io::{self, Write};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
+use crate::spool::Spool;
 use crate::stream::{MAX_PIECE, PieceWriter};
-use crate::{ImageReader, Range, Ranges};
+use crate::{ImageReader, Ranges};
 
 /// With more than this the file system is not frozen yet.
 const MOST_FROZEN: u64 = 4 * 1024 * 1024;
 /// A writer that is faster than replication is blocked briefly at the end.
 const ROUNDS: usize = 5;
-/// More than this is never read into memory.
+/// More than this is spooled to a file, if the image has a directory for that.
+const MOST_IN_MEMORY: u64 = 2 * MOST_FROZEN;
+/// More than this is never read during the freeze.
 const MOST_KEPT: u64 = 256 * 1024 * 1024;
 /// If the changes have not shrunk after this many rounds, this snapshot is skipped.
 const MOST_ROUNDS: usize = 30;
@@ -45,6 +49,11 @@ pub trait Live {
     /// # Errors
     /// The file system has shut down.
     fn stand_still(&self) -> io::Result<Self::Standstill>;
+
+    /// Where to spool the last changes if they are many. `None` keeps them in memory, which makes the freeze shorter.
+    fn spool_directory(&self) -> Option<&Path> {
+        None
+    }
 }
 
 /// Where the pieces of one image go.
@@ -93,10 +102,14 @@ impl<L: Live, S: Sink> Transfer<'_, L, S> {
         Ok(())
     }
 
-    fn read_missing(&mut self) -> io::Result<Vec<(u64, Vec<u8>)>> {
+    fn read_missing(&mut self) -> io::Result<Spool> {
         let ranges = self.take_missing();
-        let read = |range: Range| Ok((range.offset, self.image.read(range)?.to_vec()));
-        ranges.iter(MAX_PIECE).map(read).collect()
+        let directory = self.live.spool_directory();
+        let mut spool = Spool::new(directory.filter(|_| ranges.bytes() > MOST_IN_MEMORY))?;
+        for range in ranges.iter(MAX_PIECE) {
+            spool.piece(range.offset, self.image.read(range)?)?;
+        }
+        Ok(spool)
     }
 }
 
@@ -130,7 +143,7 @@ fn attempt<L: Live, S: Sink>(all: &mut [Transfer<'_, L, S>]) -> io::Result<Durat
         }
         all.iter_mut().try_for_each(Transfer::send_missing)?;
     }
-    // Read into memory, so that writers never wait for the network.
+    // Spooled, so that writers never wait for the network.
     let begin = Instant::now();
     let frozen = all.iter().map(|it| it.live.stand_still());
     let frozen = frozen.collect::<io::Result<Vec<_>>>()?;
@@ -149,10 +162,8 @@ fn attempt<L: Live, S: Sink>(all: &mut [Transfer<'_, L, S>]) -> io::Result<Durat
     }
     drop(frozen);
     let pause = begin.elapsed();
-    for (transfer, pieces) in all.iter_mut().zip(last) {
-        for (offset, data) in pieces {
-            transfer.sink.piece(offset, &data)?;
-        }
+    for (transfer, spool) in all.iter_mut().zip(last) {
+        spool.send(&mut transfer.sink)?;
     }
     Ok(pause)
 }

@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -325,5 +325,10 @@ impl<'a> Live for Round<'a> {
         let at = original.resting().unwrap_or_else(wall_clock);
         self.still.set(Some((at, watchdog::now())));
         Ok((frozen, pause, turn))
+    }
+
+    fn spool_directory(&self) -> Option<&Path> {
+        let original = &self.follower.original;
+        original.mirror().and(original.image.parent())
     }
 }
