@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
+use skep_runtime::image_disk::LoopDevice;
 use skep_testkit::database::{self, VOLUME, Writers, await_standby, row_after};
 use skep_testkit::{Cluster, eventually};
 
@@ -34,6 +35,19 @@ pub(super) fn await_pair(cluster: &Cluster, writers: &Writers) -> (usize, usize)
     (primary, eventually("there is a standby", standby).0)
 }
 
+/// How many KiB the primary's loop device can queue.
+fn queue_size(cluster: &Cluster, writers: &Writers) -> u64 {
+    let root = cluster.hosts[writers.await_host()].data_root();
+    let device = LoopDevice::under(&root.join(format!("volumes/{VOLUME}/_data")));
+    let number = device.unwrap().unwrap().minor().unwrap();
+    let read =
+        |name| std::fs::read_to_string(format!("/sys/block/loop{number}/queue/{name}")).unwrap();
+    ["nr_requests", "max_sectors_kb"]
+        .into_iter()
+        .map(|it| read(it).trim().parse::<u64>().unwrap())
+        .product()
+}
+
 /// Cuts off the primary, whose clients keep writing. Returns how many of their rows the failover has lost.
 fn fail_over(cluster: &Cluster, writers: &Writers) -> usize {
     let failure = (await_standby(cluster, writers), SystemTime::now());
@@ -50,8 +64,10 @@ fn a_failover_loses_rows_only_after_sync_is_switched_off() {
     assert_eq!(fail_over(&cluster, &writers), 0);
     writers.await_restart(|| deploy(&cluster, "size: 512m, sync: 'true'"));
     assert_eq!(fail_over(&cluster, &writers), 0);
+    assert_eq!(queue_size(&cluster, &writers), 1024);
     let change = format!("volume create -d skep -o copies=2 -o size=512m {VOLUME}");
     writers.await_restart(|| _ = docker(&cluster.hosts[0], &change).ok());
+    assert!(queue_size(&cluster, &writers) > 16 * 1024);
     assert_ne!(fail_over(&cluster, &writers), 0);
 }
 

@@ -22,6 +22,11 @@ const LO_FLAGS_AUTOCLEAR: u32 = 4;
 const LO_FLAGS_DIRECT_IO: u32 = 16;
 /// How often another process may have taken the device that was free.
 const TRIES: usize = 64;
+/// The settings of [`LoopDevice::shorten_queue`]: the name, the value and the kernel's default.
+const SHORT_QUEUE: [(&str, &str, &str); 2] = [
+    ("nr_requests", "8", "128"),
+    ("max_sectors_kb", "128", "1280"),
+];
 
 /// The kernel's `struct loop_info64`.
 #[repr(C)]
@@ -104,7 +109,10 @@ impl LoopDevice {
             // Configured by a reader, the device would be read-only.
             let writer = OpenOptions::new().write(true).open(&device.path);
             match writer.and_then(|writer| control(&writer, LOOP_CONFIGURE, &mut config)) {
-                Ok(_) => return Ok(device),
+                Ok(_) => {
+                    device.restore_queue();
+                    return Ok(device);
+                }
                 Err(error) if matches!(error.raw_os_error(), Some(libc::EBUSY | libc::ENXIO)) => {
                     last = error
                 }
@@ -188,6 +196,28 @@ impl LoopDevice {
     /// Keeps discards, as by `fstrim`, from freeing the file's space, until [`restore_discards`].
     pub(super) fn refuse_discards(&self) -> io::Result<()> {
         std::fs::write(queue_file(self.minor()?, "discard_max_bytes"), "0")
+    }
+
+    /// Limits the queued requests to 1 MiB. They are served in order, so by default a commit may wait behind 160 MiB.
+    ///
+    /// # Errors
+    /// `/sys` is read-only.
+    pub fn shorten_queue(&self) -> io::Result<()> {
+        let number = self.minor()?;
+        SHORT_QUEUE
+            .iter()
+            .try_for_each(|(name, value, _)| std::fs::write(queue_file(number, name), value))
+    }
+
+    /// The kernel would keep a short queue for the device's next file.
+    pub(super) fn restore_queue(&self) {
+        let Ok(number) = self.minor() else { return };
+        for (name, value, default) in SHORT_QUEUE {
+            let path = queue_file(number, name);
+            if std::fs::read_to_string(&path).is_ok_and(|it| it.trim() == value) {
+                let _ = std::fs::write(path, default);
+            }
+        }
     }
 
     /// Makes the device as long as its file.

@@ -221,6 +221,9 @@ pub fn mount(
 pub fn unmount(image: &Path, target: &Path) -> Result<(), ImageError> {
     let _ = ext4::thaw(target);
     let synced = ext4::sync(target).map_err(failed(LAST_WRITES, target));
+    if let Ok(Some(device)) = LoopDevice::under(target) {
+        device.restore_queue();
+    }
     let devices = LoopDevice::all_of(image).unwrap_or_default().into_iter();
     let numbers: Vec<u32> = devices.filter_map(|it| it.minor().ok()).collect();
     device_mount::unmount(target).map_err(failed("unmount", target))?;

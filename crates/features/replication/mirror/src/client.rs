@@ -106,7 +106,9 @@ impl Mirror {
             Self::find(socket)?,
             format!("/proc/self/fd/{}", file.as_raw_fd()),
         );
-        image_disk::mount(path.as_ref(), target, |_| {}).map_err(io::Error::other)?;
+        // In a container, /sys may be read-only.
+        image_disk::mount(path.as_ref(), target, |device| _ = device.shorten_queue())
+            .map_err(io::Error::other)?;
         Ok(mirror)
     }
 
