@@ -17,7 +17,7 @@ use serde_json::Value;
 use skep_testkit::{Host, Registry, images};
 
 pub use disk::Disk;
-pub use machine::{anonymous_mb, await_rest, cpu_ms, daemons, pss_mb, shims};
+pub use machine::{anonymous_mb, await_rest, cpu_ms, daemons, mirrors, pss_mb, shims};
 pub use table::{Figures, Unit, print};
 pub use times::Times;
 

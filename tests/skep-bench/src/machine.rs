@@ -33,6 +33,11 @@ fn processes(wanted: impl Fn(&str) -> bool) -> Vec<u32> {
         .collect()
 }
 
+/// The processes that serve synchronous volumes.
+pub fn mirrors() -> Vec<u32> {
+    processes(|line| line.contains(" volume-mirror "))
+}
+
 /// Proportional set size of processes.
 pub fn pss_mb(pids: &[u32]) -> f64 {
     memory_mb(pids, "Pss:")

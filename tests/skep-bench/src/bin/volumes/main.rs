@@ -70,7 +70,7 @@ fn main() -> Result<()> {
     let mut swarm = Swarm::start(&program, COPIED)?;
     let writers = Writers::start(&swarm.cluster.hosts);
     moves(&swarm.cluster, &writers, size.moves)?;
-    kills(&mut swarm.cluster, &writers, size.kills)
+    kills(&mut swarm.cluster, &writers, size.kills).map(drop)
 }
 
 fn row(what: &str, value: f64, unit: &str) {
@@ -251,7 +251,8 @@ fn moves(cluster: &Cluster, writers: &Writers, count: usize) -> Result<()> {
     Ok(())
 }
 
-fn kills(cluster: &mut Cluster, writers: &Writers, count: usize) -> Result<()> {
+/// Returns the number of lost rows.
+fn kills(cluster: &mut Cluster, writers: &Writers, count: usize) -> Result<usize> {
     let (mut lost, mut times, mut ages) = (BTreeSet::new(), Vec::new(), Vec::new());
     for kill in 0..u32::try_from(count)? {
         let primary = database::await_standby(cluster, writers);
@@ -286,5 +287,5 @@ fn kills(cluster: &mut Cluster, writers: &Writers, count: usize) -> Result<()> {
         ages.iter().all(|age| *age <= PROMISED),
         "a replica exceeded the maximum lag"
     );
-    Ok(())
+    Ok(lost.len())
 }

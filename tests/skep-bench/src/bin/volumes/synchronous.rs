@@ -1,12 +1,13 @@
 //! A synchronous volume beside PostgreSQL's own synchronous streaming replication, each between two workers.
 
 use std::path::Path;
+use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use skep_bench::Times;
+use skep_bench::{Times, anonymous_mb, mirrors};
 use skep_testkit::{database, eventually};
 
-use crate::{PLAIN, Size, Swarm, row};
+use crate::{PLAIN, Size, Swarm, kills, row};
 
 const SYNCHRONOUS: &str = "{driver: skep, driver_opts: {copies: '2', sync: 'true'}}";
 
@@ -45,7 +46,7 @@ fn add_standby(swarm: &Swarm) -> Result<()> {
 }
 
 pub fn compare(program: &Path, size: &Size) -> Result<()> {
-    let (streaming, volume) = (
+    let (streaming, mut volume) = (
         Swarm::start(program, PLAIN)?,
         Swarm::start(program, SYNCHRONOUS)?,
     );
@@ -70,5 +71,21 @@ pub fn compare(program: &Path, size: &Size) -> Result<()> {
     );
     row("transactions with sync=true", own.median(), "/s");
     println!("  ratio (goal 0.8): {}", own.ratio_to(&peer));
+    let memory = |swarm: &Swarm| anonymous_mb(swarm.cluster.hosts[swarm.host].pid().as_slice());
+    let (mut load, mut most) = (volume.pgbench(&["-i", "-s", "20"])?.spawn()?, 0.0_f64);
+    while load.try_wait()?.is_none() {
+        most = most.max(anonymous_mb(&mirrors()) + memory(&volume));
+        std::thread::sleep(Duration::from_millis(50));
+    }
+    ensure!(load.wait()?.success(), "pgbench -i");
+    row(
+        "  more memory at the primary during a bulk load (goal 32)",
+        most - memory(&streaming),
+        "MB",
+    );
+    drop(streaming);
+    let writers = database::Writers::start(&volume.cluster.hosts);
+    let lost = kills(&mut volume.cluster, &writers, size.kills.div_ceil(4))?;
+    ensure!(lost == 0, "a synchronous volume has lost {lost} rows");
     Ok(())
 }
