@@ -26,6 +26,10 @@ pub fn run(args: &[String]) -> Result<()> {
         let mut command = cargo(&["test", "--quiet", "--workspace", &tools::runner_argument()?]);
         compiler::set_wrapper(&mut command, Purpose::Lint)?;
         command.args(["--test", "daemons", "--", "--nocapture", "under_faults"]);
+        command.arg("--test-threads=1");
+        if old.is_some() {
+            command.arg("--skip=synchronous");
+        }
         command.envs(old.iter().map(|program| ("SKEP_OLD", program)));
         run_command(command.env("SKEP_SEED", seed).env("SKEP_STEPS", &steps))
     };

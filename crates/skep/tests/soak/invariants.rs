@@ -195,7 +195,7 @@ pub fn await_quiet_doctor(site: &Site) {
     });
 }
 
-/// `fault` is when the last step began, if it was a fault. Only then may rows be lost.
+/// `fault` is when the last step began, if it was a fault. Only then may an asynchronous volume lose rows.
 pub fn check_safety(site: &mut Site, fault: Option<SystemTime>) {
     assert_eq!(site.probes.late_calls(), [""; 0], "API calls took too long");
     let acknowledged = site.probes.acknowledged();
@@ -226,7 +226,7 @@ pub fn check_safety(site: &mut Site, fault: Option<SystemTime>) {
         snapshot + MAX_LAG >= fault && first.acknowledged >= snapshot
     });
     assert!(
-        is_allowed,
+        is_allowed && !site.stack.is_synchronous,
         "{} rows are lost, from {first:?}: {status}",
         gone.len()
     );

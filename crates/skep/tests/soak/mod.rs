@@ -63,6 +63,15 @@ impl Drop for Replay<'_> {
 
 #[test]
 fn the_guarantees_hold_under_faults() {
+    soak(false);
+}
+
+#[test]
+fn a_synchronous_volume_loses_nothing_under_faults() {
+    soak(true);
+}
+
+fn soak(is_synchronous: bool) {
     let seed = seed();
     let count = variable("SKEP_STEPS").unwrap_or(STEPS);
     let steps = schedule::draw(seed, count, site::old_program().is_some());
@@ -74,7 +83,7 @@ fn the_guarantees_hold_under_faults() {
     };
     let begun = Instant::now();
     eprintln!("seed {seed}: starting the swarm and its workload");
-    let mut site = Site::start();
+    let mut site = Site::start(is_synchronous);
     for step in &steps {
         replay.current += 1;
         let time = time::OffsetDateTime::now_utc().time();

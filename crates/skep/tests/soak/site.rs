@@ -86,7 +86,7 @@ pub fn get(host: &Host, path: &str) -> Result<Value, String> {
 }
 
 impl Site {
-    pub fn start() -> Self {
+    pub fn start(is_synchronous: bool) -> Self {
         let cluster = Cluster::standard()
             .workers(HOSTS - MANAGERS)
             .started_by(boot);
@@ -101,6 +101,7 @@ impl Site {
             stack: Stack {
                 build: 1,
                 replicas: 3,
+                is_synchronous,
             },
             serial: 1,
             lost_rows: BTreeSet::new(),

@@ -18,6 +18,8 @@ pub struct Stack {
     /// The tag of the web application's image, and the text of its page.
     pub build: u32,
     pub replicas: u64,
+    /// The database's volume has the option `sync`.
+    pub is_synchronous: bool,
 }
 
 /// Builds the web application on this host only. A bad build exits at once.
@@ -39,7 +41,12 @@ impl Stack {
     /// Traefik runs on `first`, and reads its socket. Its route has the build in its name, so it answers only if it
     /// has seen the last deployment.
     pub fn file(self, first: &Host, pushed: &str) -> String {
-        let Self { build, replicas } = self;
+        let Self {
+            build,
+            replicas,
+            is_synchronous,
+        } = self;
+        let sync = if is_synchronous { ", sync: 'true'" } else { "" };
         let (binds, image) = (database::binds().join(", "), database::IMAGE);
         let (traefik, socket) = (conda_program("traefik"), first.socket());
         let (traefik, socket) = (traefik.display(), socket.display());
@@ -86,7 +93,7 @@ services:
 volumes:
   pgdata:
     driver: skep
-    driver_opts: {{copies: '2', size: 256m}}
+    driver_opts: {{copies: '2', size: 256m{sync}}}
     labels: {{skep.backup: '@every 30s', skep.backup.keep: '2'}}
 "
         )
