@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use rustix::fs::{AtFlags, StatxAttributes, StatxFlags};
 use skep_backoff::Backoff;
 
-use super::loop_device::LOOP_MAJOR;
+use super::loop_device::{LOOP_MAJOR, completed_writes, is_mirrored};
 use super::{BLOCK, control, control_by_number};
 
 const FIFREEZE: u32 = 0xC004_5877;
@@ -84,6 +84,30 @@ pub fn thaw(target: &Path) -> io::Result<()> {
 /// The disk refuses it.
 pub fn sync(target: &Path) -> io::Result<()> {
     Ok(rustix::fs::syncfs(open_mounted(target)?)?)
+}
+
+/// Like [`sync`], but does not wait for a synchronous volume that completes no write for `timeout`.
+///
+/// # Errors
+/// `TimedOut` in that case. The sync continues in a thread.
+pub fn sync_unless_stalled(target: &Path, timeout: Duration) -> io::Result<()> {
+    let dir = open_mounted(target)?;
+    let number = libc::minor(rustix::fs::fstat(&dir)?.st_dev);
+    if !is_mirrored(number) {
+        return sync(target);
+    }
+    let (done, result) = std::sync::mpsc::channel();
+    std::thread::Builder::new().spawn(move || done.send(rustix::fs::syncfs(dir)))?;
+    loop {
+        let before = completed_writes(number);
+        match result.recv_timeout(timeout) {
+            Ok(synced) => return Ok(synced?),
+            Err(_) if completed_writes(number) == before => {
+                return Err(io::ErrorKind::TimedOut.into());
+            }
+            Err(_) => {}
+        }
+    }
 }
 
 /// Stops all writes at once, like a power cut. Processes with open files get errors. The next mount starts afresh.

@@ -158,6 +158,10 @@ impl LoopDevice {
             if !entry.path().join("loop/backing_file").exists() {
                 continue;
             }
+            // Opening it may wait for a replica.
+            if is_mirrored(number) {
+                continue;
+            }
             let Ok(device) = Self::open(number) else {
                 continue;
             };
@@ -231,6 +235,17 @@ fn loop_control() -> io::Result<File> {
         .read(true)
         .write(true)
         .open("/dev/loop-control")
+}
+
+/// Whether the device is that of a synchronous volume, whose file is the root of a detached mount.
+pub(super) fn is_mirrored(number: u32) -> bool {
+    std::fs::read(format!("/sys/block/loop{number}/loop/backing_file")).is_ok_and(|it| it == b"/\n")
+}
+
+/// How many write requests the device has completed.
+pub(super) fn completed_writes(number: u32) -> Option<u64> {
+    let counters = std::fs::read_to_string(format!("/sys/block/loop{number}/stat")).ok()?;
+    counters.split_whitespace().nth(4)?.parse().ok()
 }
 
 fn queue_file(number: u32, name: &str) -> String {

@@ -16,7 +16,9 @@ mod mounting;
 pub mod watchdog;
 pub mod written;
 
-pub use ext4::{Frozen, end_writing, grow, is_in_service, stands_on, sync, thaw};
+pub use ext4::{
+    Frozen, end_writing, grow, is_in_service, stands_on, sync, sync_unless_stalled, thaw,
+};
 pub use loop_device::LoopDevice;
 pub use mounting::{
     BLOCK, ImageError, can_grow_to, can_make, end_others, grow_at_rest, make, mount, unmount,

@@ -83,6 +83,10 @@ pub enum BackupFailure {
     Cancelled,
     #[error("the backup was cancelled, because the volume is no longer available on this node")]
     Moved,
+    #[error(
+        "cannot take a snapshot while the volume's writes wait for a replica: restore one, or change sync=strict to sync=true"
+    )]
+    Stalled,
     #[error("volume {0} belongs to the same backup, and is not available on this node")]
     CompanionUnavailable(String),
     #[error("the repository has no such swarm backup")]
@@ -111,9 +115,11 @@ impl BackupFailure {
                 FailureKind::Conflict => ErrorKind::Conflict,
                 FailureKind::Internal => ErrorKind::Internal,
             },
-            Self::Busy(_) | Self::InUse { .. } | Self::Moved | Self::CompanionUnavailable(_) => {
-                ErrorKind::Conflict
-            }
+            Self::Busy(_)
+            | Self::InUse { .. }
+            | Self::Moved
+            | Self::Stalled
+            | Self::CompanionUnavailable(_) => ErrorKind::Conflict,
             Self::NoSwarmBackup => ErrorKind::NotFound,
             Self::NoDestination => ErrorKind::InvalidArgument,
             Self::Command { .. }

@@ -7,6 +7,7 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, FileExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
+use std::time::Duration;
 
 use rustix::fs::FallocateFlags;
 use skep_blocks::send::{Live, Sink, Transfer, send};
@@ -23,6 +24,8 @@ const IMAGE: &str = "image";
 const DATA: &str = "data";
 /// The space on the host's disk that snapshots leave to the running volumes.
 const SPARE_BYTES: u64 = 256 << 20;
+/// Longer than a synchronous volume waits for a lost replica, unless it is strict.
+const STALL_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A volume whose image is mounted.
 #[derive(Debug)]
@@ -156,6 +159,8 @@ struct Tracked<'a> {
 impl<'a> Tracked<'a> {
     /// When this returns, each write is in the image or is tracked.
     fn begin(data: &'a Path, size: u64) -> io::Result<Self> {
+        // `settle` has no timeout.
+        image_disk::sync_unless_stalled(data, STALL_TIMEOUT)?;
         let device = LoopDevice::under(data)?;
         let device = device.ok_or_else(|| io::Error::other("the volume is not mounted"))?;
         let written = Written::watch(device.minor()?, size)?;
@@ -186,7 +191,7 @@ impl Live for Tracked<'_> {
     }
 
     fn sync(&self) -> io::Result<()> {
-        image_disk::sync(self.data)
+        image_disk::sync_unless_stalled(self.data, STALL_TIMEOUT)
     }
 
     fn settle(&self) -> io::Result<()> {

@@ -72,6 +72,10 @@ impl Backups {
             }
         });
         let taken = match taken.await {
+            // Reading its files would wait too.
+            Ok(Err(error)) if error.kind() == std::io::ErrorKind::TimedOut => {
+                Err(BackupFailure::Stalled)
+            }
             Ok(Err(error)) => {
                 let failure = Some(error.to_string());
                 return Ok(Source::Live { contents, failure });
