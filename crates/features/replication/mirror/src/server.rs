@@ -112,7 +112,7 @@ fn serve(mut connection: Connection, log: &WriteLog) -> io::Result<()> {
                 let Some(pieces) = subscriber.as_mut().and_then(|it| it.next(timeout)) else {
                     return Ok(());
                 };
-                connection.send(&pieces.len(), &pieces)?;
+                connection.send(&pieces.len(), pieces)?;
             }
         }
     }

@@ -54,6 +54,8 @@ pub(crate) struct Subscriber<'a> {
     node: String,
     /// Covers what it has got so far.
     flush: u64,
+    /// Swapped with the buffer. The allocator would keep freed batches for each thread.
+    batch: Vec<u8>,
 }
 
 impl State {
@@ -176,6 +178,7 @@ impl WriteLog {
             id,
             node,
             flush: id,
+            batch: Vec::new(),
         })
     }
 
@@ -188,7 +191,7 @@ impl WriteLog {
 
 impl Subscriber<'_> {
     /// `None` if the subscription has ended.
-    pub fn next(&mut self, timeout: Duration) -> Option<Vec<u8>> {
+    pub fn next(&mut self, timeout: Duration) -> Option<&[u8]> {
         let mut state = self.log.state.lock();
         self.log.due.wait_while_for(
             &mut state,
@@ -197,10 +200,11 @@ impl Subscriber<'_> {
         );
         let buffer = state.buffer_of(self.id)?;
         (buffer.bytes, buffer.is_due) = (0, false);
-        let pieces = std::mem::take(&mut buffer.pieces);
+        self.batch.clear();
+        std::mem::swap(&mut self.batch, &mut buffer.pieces);
         self.flush = state.barrier.begin();
         self.log.writable.notify_all();
-        Some(pieces)
+        Some(&self.batch)
     }
 
     pub fn confirm(&self) {
