@@ -136,6 +136,9 @@ impl ReplicatedVolumes {
             if copies == 1 {
                 status["NoFailover"] = "it has no replica: copies=1".into();
             }
+            if let Some(why) = problems::describe(volume, &self.reports(&volume.id)) {
+                status["Problem"] = why.into();
+            }
             if let Some(why) = inventory::blocker(&self.store.view(), &volume.id) {
                 status["Problem"] = why.into();
             }
@@ -159,7 +162,7 @@ impl ReplicatedVolumes {
                     .err()
                     .map(|it| format!("volume {name}: {it}")),
             );
-            let Some((replica_set, copies)) = read(volume) else {
+            let Some((replica_set, _)) = read(volume) else {
                 continue;
             };
             let failover = replica_set.failover.as_ref();
@@ -172,7 +175,7 @@ impl ReplicatedVolumes {
                     "volume {name} is as of {time}{later}: {from} was lost"
                 ));
             }
-            let problem = status::problem(&replica_set, copies, &self.reports(&volume.id));
+            let problem = problems::describe(volume, &self.reports(&volume.id));
             let problem = inventory::blocker(&view, &volume.id).or(problem);
             remarks.extend(problem.map(|problem| format!("volume {name}: {problem}")));
         }
@@ -183,7 +186,7 @@ impl ReplicatedVolumes {
     pub fn metrics(&self) -> Vec<ReplicaMetrics> {
         let view = self.store.view();
         let metrics = view.volumes().filter_map(|volume| {
-            let (replica_set, copies) = read(volume)?;
+            let (replica_set, _) = read(volume)?;
             let (primary, reports) = (replica_set.primary()?, self.reports(&volume.id));
             let others = replica_set.members.iter().filter(|it| it.node != primary);
             let snapshot_times =
@@ -198,7 +201,7 @@ impl ReplicatedVolumes {
                 age: snapshot_times
                     .max()
                     .map(|snapshot_time| now().saturating_sub(snapshot_time)),
-                has_problem: status::problem(&replica_set, copies, &reports).is_some(),
+                has_problem: problems::describe(volume, &reports).is_some(),
             })
         });
         metrics.collect()

@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
-use skep_lease::status;
+use skep_lease::messages::Reports;
+use skep_lease::{SyncMode, replica_set, status};
 use skep_objects::problems::{Level, Problem};
+use skep_objects::swarmkit::Volume;
 use tokio::time::Instant;
 
 use crate::{ReplicatedVolumes, inventory, read, risks};
@@ -11,14 +13,43 @@ use crate::{ReplicatedVolumes, inventory, read, risks};
 /// Replicas are behind for a moment after every handover, and unknown after an election.
 const GRACE: Duration = Duration::from_secs(5);
 
+/// The mode of a synchronous volume that is mounted and has no standby.
+fn mode_without_standby(volume: &Volume, reports: &Reports) -> Option<SyncMode> {
+    let (replica_set, _) = read(volume).filter(|(it, _)| it.standby().is_none())?;
+    let primary = replica_set
+        .member(replica_set.primary()?)
+        .filter(|it| !it.is_down)?;
+    reports.get(&primary.node)?.used_percent?;
+    Some(replica_set::options_of(volume)?.sync).filter(|it| *it != SyncMode::Off)
+}
+
+/// The problem of a volume's replicas, with its effect on synchronous commits.
+pub(crate) fn describe(volume: &Volume, reports: &Reports) -> Option<String> {
+    let (replica_set, copies) = read(volume)?;
+    let why = status::problem(&replica_set, copies, reports);
+    let effect = match mode_without_standby(volume, reports) {
+        None => return why,
+        Some(SyncMode::Strict) => {
+            "commits wait for a replica, unless sync=strict is changed to sync=true"
+        }
+        Some(_) => "commits are on one disk only",
+    };
+    Some(format!(
+        "{}; {effect}",
+        why.as_deref().unwrap_or("no replica is the standby yet")
+    ))
+}
+
 impl ReplicatedVolumes {
     fn problem(&self, id: &str) -> Option<Problem> {
         let view = self.store.view();
         let volume = view.volume(id).filter(|volume| !volume.pending_delete)?;
-        let ((replica_set, copies), reports) = (read(volume)?, self.reports(id));
-        let problem = status::problem(&replica_set, copies, &reports);
+        let ((replica_set, _), reports) = (read(volume)?, self.reports(id));
+        let problem = describe(volume, &reports);
+        let is_blocked = mode_without_standby(volume, &reports) == Some(SyncMode::Strict);
         let (what, why, level) = match (inventory::blocker(&view, id), problem) {
             (Some(why), _) => ("waits for a node", why, Level::Bad),
+            (None, Some(why)) if is_blocked => ("accepts no commits", why, Level::Bad),
             (None, Some(why)) => match status::is_first_copy(&replica_set, &reports) {
                 true => ("is not fully replicated", why, Level::Odd),
                 false => ("is not fully replicated", why, Level::Bad),
