@@ -7,6 +7,9 @@ use skep_testkit::{Cluster, Host, eventually, images};
 
 use crate::replication::{SKEP, await_text, docker, set_aside};
 
+/// A place in the image that the file system does not use.
+const OFFSET: u64 = 31 << 20;
+
 /// Returns the indices of the primary and the standby.
 fn start(flags: &str) -> (Cluster, usize, usize) {
     let cluster = Cluster::standard().start(SKEP).unwrap();
@@ -69,7 +72,6 @@ fn the_doctor_names_a_local_volume_a_full_volume_and_lost_writes() {
 
 #[test]
 fn a_scrub_repairs_and_reports_a_damaged_replica() {
-    const OFFSET: u64 = 31 << 20;
     let (mut cluster, primary, standby) = start("--constraint node.hostname==host5");
     // The daemon compares a mounted volume when it starts, which would repair the replica too.
     docker(&cluster.hosts[0], "service scale -d one=0").ok();
@@ -78,9 +80,40 @@ fn a_scrub_repairs_and_reports_a_damaged_replica() {
         running.is_empty().then_some(()).ok_or(running)
     });
     cluster.hosts[primary].stop();
-    let image = cluster.hosts[standby]
-        .data_root()
-        .join("volumes/notes/image");
+    let image = damage(&cluster.hosts[standby]);
+    set_last_scrub(&cluster, (primary, standby), 0);
+    cluster.hosts[primary].start().unwrap();
+    await_repair(&cluster, &image);
+}
+
+#[test]
+fn a_synchronous_replica_is_scrubbed_while_it_is_in_use() {
+    let (mut cluster, primary, standby) = start("--constraint node.hostname==host5");
+    docker(
+        &cluster.hosts[0],
+        "volume create -d skep -o copies=2 -o size=32m -o sync=true notes",
+    )
+    .ok();
+    eventually("the volume is synchronous", || {
+        super::fencing::helper(&cluster.hosts[primary], "volume-mirror").ok_or(String::new())
+    });
+    cluster.hosts[primary].stop();
+    // It is due in 30 seconds, when the daemon has compared the images.
+    let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();
+    set_last_scrub(
+        &cluster,
+        (primary, standby),
+        (now + 30 - 7 * 24 * 3600) * 1000,
+    );
+    cluster.hosts[primary].start().unwrap();
+    for text in ["Moment", "can take over"] {
+        await_text(&cluster.hosts[primary], "volume inspect notes", text);
+    }
+    await_repair(&cluster, &damage(&cluster.hosts[standby]));
+}
+
+fn damage(host: &Host) -> std::fs::File {
+    let image = host.data_root().join("volumes/notes/image");
     let image = std::fs::File::options()
         .read(true)
         .write(true)
@@ -88,7 +121,10 @@ fn a_scrub_repairs_and_reports_a_damaged_replica() {
         .unwrap();
     image.write_all_at(b"oops", OFFSET).unwrap();
     image.sync_all().unwrap();
+    image
+}
 
+fn set_last_scrub(cluster: &Cluster, (primary, standby): (usize, usize), millis: u64) {
     let files =
         std::fs::read_dir(cluster.hosts[primary].data_root().join("volume-copies")).unwrap();
     let file = files
@@ -98,10 +134,11 @@ fn a_scrub_repairs_and_reports_a_damaged_replica() {
     let mut record: serde_json::Value =
         serde_json::from_slice(&std::fs::read(&file).unwrap()).unwrap();
     let node = docker(&cluster.hosts[standby], "info -f {{.Swarm.NodeID}}").ok();
-    record["scrubs"][node.trim()]["since"] = 0.into();
+    record["scrubs"][node.trim()]["since"] = millis.into();
     std::fs::write(file, record.to_string()).unwrap();
-    cluster.hosts[primary].start().unwrap();
+}
 
+fn await_repair(cluster: &Cluster, image: &std::fs::File) {
     await_text(&cluster.hosts[0], "volume inspect notes", "ScrubbedAt");
     await_doctor(&cluster.hosts[0], "up to 65536 bytes differed", true);
     eventually("the replica is repaired", || {
