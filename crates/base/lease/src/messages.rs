@@ -7,6 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::{ConversionProgress, Lease, ReplicaSet, Request};
 
+/// The gRPC metadata of the answer to [`NodeMessage::Change`] that has the committed lease. Earlier releases send none.
+pub const LEASE_HEADER: &str = "skep-lease-bin";
+
 /// A node's request to start watching.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {

@@ -111,6 +111,57 @@ fn the_task_outlasts_both_daemons_and_a_stale_replica_is_not_promoted() {
 }
 
 #[test]
+fn the_task_outlasts_a_standby_that_is_the_leader() {
+    let mut cluster = Cluster::standard().workers(0).start(SKEP).unwrap();
+    database::import(&cluster).unwrap();
+    // The primary must not be the leader, and the third manager must not get the replica.
+    let (leader, client) = (cluster.leader().unwrap(), &cluster.hosts[0]);
+    let [primary, third] = [1, 2].map(|it| (leader + it) % 3);
+    docker(
+        client,
+        &format!(
+            "node update --availability drain {}",
+            cluster.hosts[third].name
+        ),
+    )
+    .ok();
+    let volume = "{driver: skep, driver_opts: {copies: '2', sync: 'true'}}";
+    database::deploy(
+        client,
+        volume,
+        &format!("node.hostname == {}", cluster.hosts[primary].name),
+    );
+    let writers = Writers::start(&cluster.hosts);
+    assert_eq!(await_pair(&cluster, &writers), (primary, leader));
+    let started = |cluster: &Cluster| {
+        database::query(&cluster.hosts[primary], "select pg_postmaster_start_time()").unwrap()
+    };
+    let before = started(&cluster);
+    cluster.disconnect(leader).unwrap();
+    cluster.hosts[leader].lose_power();
+    row_after(&writers, SystemTime::now() + Duration::from_secs(6), None);
+    assert_eq!(started(&cluster), before);
+}
+
+/// Returns why the backup has failed.
+fn back_up(cluster: &Cluster) -> String {
+    let mut backup = cluster.hosts[0].inside(SKEP);
+    backup
+        .arg(format!(
+            "--host=unix://{}",
+            cluster.hosts[0].socket().display()
+        ))
+        .env("RESTIC_PASSWORD", "password");
+    let output = backup
+        .args(["volume", "backup", VOLUME])
+        .arg(cluster.dir().join("backups"))
+        .output()
+        .unwrap();
+    assert!(!output.status.success());
+    String::from_utf8(output.stderr).unwrap()
+}
+
+#[test]
 fn a_strict_volume_acknowledges_nothing_without_a_replica() {
     let (cluster, writers) = start("sync: strict");
     let client = &cluster.hosts[0];
@@ -123,7 +174,18 @@ fn a_strict_volume_acknowledges_nothing_without_a_replica() {
         assert!(writers.rows().iter().all(|it| it.sent < since));
         standby
     };
-    cluster.reconnect(stall()).unwrap();
+    let standby = stall();
+    for line in [
+        &format!("volume inspect {VOLUME}"),
+        "service ps --no-trunc shop_db",
+    ] {
+        await_text(client, line, "commits wait for a replica");
+    }
+    let refused = back_up(&cluster);
+    assert!(refused.contains("writes wait for a replica"), "{refused}");
+    let doctor = client.skep(&["swarm", "doctor"]).stdout;
+    assert!(doctor.contains("accepts no commits"), "{doctor}");
+    cluster.reconnect(standby).unwrap();
     let primary = await_standby(&cluster, &writers);
     cluster.disconnect(primary).unwrap();
     await_text(client, &format!("volume inspect {VOLUME}"), "Takeover");

@@ -7,7 +7,7 @@ use futures::future::join_all;
 use skep_async_trait::async_trait;
 use skep_engine::Engine;
 use skep_objects::skep_v1::EndpointsMessage;
-use skep_rpc::{NodeIdentity, NodeStream};
+use skep_rpc::{NodeIdentity, NodeStream, Remotes};
 use skep_supervisor::{ServiceError, StatusHandle, Supervisor, supervise};
 use tokio::net::TcpStream;
 use tokio_util::sync::CancellationToken;
@@ -64,6 +64,7 @@ pub struct ServiceContext<'a> {
     pub engine: &'a Engine,
     pub executor: &'a Arc<dyn Executor>,
     pub port: &'a Arc<NodePort>,
+    pub remotes: &'a Remotes,
 }
 
 /// The agent's session with a manager.

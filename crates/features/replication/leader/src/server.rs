@@ -7,11 +7,14 @@ use futures::{Stream, StreamExt as _};
 use serde::de::DeserializeOwned;
 use skep_lease::Request as Change;
 use skep_lease::group::FailoverRequest;
-use skep_lease::messages::{Assignments, Hello, NodeMessage, Report, VolumeAssignment};
+use skep_lease::messages::{
+    Assignments, Hello, LEASE_HEADER, NodeMessage, Report, VolumeAssignment,
+};
 use skep_manager::volumes::restored::RestoredNodes;
 use skep_manager::{Sessions, support::LeaderPart};
 use skep_rpc::{caller_of, skep_v1::copies_server, skep_v1::promotions_server};
 use skep_store::{Tx, TxError};
+use tonic::metadata::MetadataValue;
 use tonic::{Request, Response, Status};
 
 use super::{ReplicatedVolumes, conversions, inventory, read, run};
@@ -87,6 +90,7 @@ impl copies_server::Copies for CopiesServer {
     async fn tell(&self, request: Request<Vec<u8>>) -> Result<Response<()>, Status> {
         let copies = self.copies.get()?;
         let node = caller_of(&request)?.node_id;
+        let mut response = Response::new(());
         match decode(request.get_ref())? {
             NodeMessage::Report { volume, report } => copies.hear(&volume, node, *report),
             NodeMessage::Inventory(held) => copies.take_inventory(&node, held.as_deref()).await?,
@@ -101,9 +105,14 @@ impl copies_server::Copies for CopiesServer {
                 let grant = |tx: &mut Tx| copies.grant(tx, &volume, &node, &request, snapshot_time);
                 let written = copies.store.update(grant).await;
                 written.map_err(|error| Status::unavailable(error.to_string()))?;
+                if let Some(lease) = copies.encoded_lease(&volume, &node) {
+                    response
+                        .metadata_mut()
+                        .insert_bin(LEASE_HEADER, MetadataValue::from_bytes(&lease));
+                }
             }
         }
-        Ok(Response::new(()))
+        Ok(response)
     }
 }
 
@@ -125,6 +134,14 @@ impl ReplicatedVolumes {
     fn is_restored(&self, node: &str) -> bool {
         // Without a readable record, the assignments may be older than what the node has.
         !RestoredNodes::of(&self.store.view()).is_ok_and(|it| !it.nodes.contains(node))
+    }
+
+    /// Only for the primary, and not from a restored state that may be outdated.
+    fn encoded_lease(&self, id: &str, node: &str) -> Option<Vec<u8>> {
+        let view = self.store.view();
+        let is_current = !self.is_restored(node) && inventory::blocker(&view, id).is_none();
+        let lease = read(view.volume(id)?)?.0.lease;
+        serde_json::to_vec(&lease.filter(|it| is_current && it.primary == node)?).ok()
     }
 
     async fn take_inventory(

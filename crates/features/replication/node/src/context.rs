@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use skep_engine::Engine;
 use skep_engine::volume::Volumes;
 use skep_lease::messages::NodeMessage;
-use skep_rpc::{CALL_TIMEOUT, NodeIdentity, skep_v1::copies_client::CopiesClient};
+use skep_rpc::{CALL_TIMEOUT, NodeIdentity, Remotes, skep_v1::copies_client::CopiesClient};
 use skep_supervisor::StatusHandle;
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
@@ -35,6 +35,8 @@ pub(super) struct Context {
     pub runtime: Handle,
     /// The client for the managers, while there is a session.
     pub managers: Mutex<Option<Channel>>,
+    /// The addresses of the managers.
+    pub remotes: Remotes,
     /// Whether the assignments are the managers', and not only what an earlier daemon has saved.
     pub has_assignments: AtomicBool,
     /// Signals that a volume's report has changed.
@@ -51,6 +53,7 @@ impl Context {
     pub fn new(
         engine: &Engine,
         identity: &NodeIdentity,
+        remotes: &Remotes,
         addr: SocketAddr,
         status: StatusHandle,
     ) -> Self {
@@ -65,6 +68,7 @@ impl Context {
             sockets: engine.config().exec_root.join("guards"),
             runtime: Handle::current(),
             managers: Mutex::default(),
+            remotes: remotes.clone(),
             has_assignments: AtomicBool::new(false),
             news: Notify::new(),
             listing: Mutex::default(),

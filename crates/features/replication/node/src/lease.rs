@@ -12,10 +12,10 @@ use skep_runtime::image_disk::watchdog;
 use tracing::{debug, error};
 
 use super::disk_probe::{self, PROBE_PERIOD};
-use super::flushing;
 use super::group::Group;
 use super::volume::{State, Volume};
 use super::wire::{self, Answer, Call, Caller as _};
+use super::{clearing, flushing};
 
 const TICK: Duration = Duration::from_millis(100);
 /// A grant that takes longer is worth next to nothing.
@@ -121,6 +121,11 @@ impl LeaseLoop<'_> {
         drop(state);
         if std::mem::replace(&mut self.seen, seen) != seen || is_new {
             volume.notify.notify_all();
+        }
+        if let Some(standby) =
+            standby.filter(|_| seen.1 && messages.contains(&Message::Change(Request::ClearStandby)))
+        {
+            clearing::start(volume, standby);
         }
         let is_saved = problem.is_none();
         self.send(messages, now, is_saved, |node| {

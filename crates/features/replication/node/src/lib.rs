@@ -3,7 +3,7 @@
 //!
 //! - `managers`: receives their assignments, and reports the state of the volumes.
 //! - `volume`: what the threads of one volume share, and what of it is on disk.
-//! - `lease`: the thread that renews the lease, or requests a failover.
+//! - `lease`: the thread that renews the lease, or requests a failover. `clearing` is its second route to the managers.
 //! - `reconciler`: the thread that brings the image to what the replica set says; `primary` is its work where this node
 //!   writes, and `unmounting` ends that.
 //! - `original`, `tracker`: the image that is written to, and what was written.
@@ -19,6 +19,7 @@
 //! **Invariants.** An image is mounted only with a watchdog that knows the end of the lease. An image that may have
 //! changes which the next writer lacks is never written over or deleted, unless the volume is removed.
 
+mod clearing;
 mod context;
 mod converter;
 mod disk_probe;
@@ -80,6 +81,7 @@ pub fn start(context: &ServiceContext<'_>, status: StatusHandle) -> Arc<dyn Node
     ReplicationNode::spawn(Context::new(
         context.engine,
         context.identity,
+        context.remotes,
         context.port.addr(),
         status,
     ))

@@ -212,6 +212,7 @@ fn start_services(config: &AgentConfig, port: &Arc<NodePort>) -> (RunningService
                 engine,
                 executor,
                 port,
+                remotes: &config.remotes,
             },
         )
     });
