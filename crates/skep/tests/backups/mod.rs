@@ -162,8 +162,8 @@ fn a_volume_comes_back_on_another_host_as_it_was_at_any_moment() {
     let refused = two.skep(&["volume", "restore", "data"]).refused();
     let expect = "volume data is in use by web: stop these containers, or use --force";
     assert!(refused.contains(expect), "{refused}");
-    two.skep(&["volume", "restore", "--force", "--to", &first, "data"])
-        .ok();
+    let forced = skep(two, &format!("volume restore --force --to {first} data"));
+    assert!((forced.stderr.clone() + &forced.ok()).contains("restart it now"));
     let seen = two.docker(&["exec", "web", "cat", "/data/conf/app"]).ok();
     assert_eq!(seen, "first");
 

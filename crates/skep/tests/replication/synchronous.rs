@@ -143,22 +143,52 @@ fn the_task_outlasts_a_standby_that_is_the_leader() {
     assert_eq!(started(&cluster), before);
 }
 
-/// Returns why the backup has failed.
-fn back_up(cluster: &Cluster) -> String {
-    let mut backup = cluster.hosts[0].inside(SKEP);
-    backup
-        .arg(format!(
-            "--host=unix://{}",
-            cluster.hosts[0].socket().display()
-        ))
+/// Runs `skep volume` with a repository. Returns its error.
+fn with_repository(cluster: &Cluster, words: &str) -> Result<(), String> {
+    let mut command = cluster.hosts[0].inside(SKEP);
+    command
+        .env("DOCKER_HOST", cluster.hosts[0].docker_host())
         .env("RESTIC_PASSWORD", "password");
-    let output = backup
-        .args(["volume", "backup", VOLUME])
+    let output = command
+        .arg("volume")
+        .args(words.split(' '))
+        .arg(VOLUME)
         .arg(cluster.dir().join("backups"))
         .output()
         .unwrap();
-    assert!(!output.status.success());
-    String::from_utf8(output.stderr).unwrap()
+    output
+        .status
+        .success()
+        .then_some(())
+        .ok_or(String::from_utf8(output.stderr).unwrap())
+}
+
+#[test]
+fn backups_and_restores_of_a_strict_volume_fail_only_without_a_replica() {
+    let (cluster, writers) = start("sync: strict");
+    let (_, standby) = await_pair(&cluster, &writers);
+    with_repository(&cluster, "backup").unwrap();
+    cluster.disconnect(standby).unwrap();
+    for words in ["backup", "restore --force"] {
+        let refused = with_repository(&cluster, words).unwrap_err();
+        assert!(refused.contains("writes wait for a replica"), "{refused}");
+    }
+    cluster.reconnect(standby).unwrap();
+    let (primary, _) = await_pair(&cluster, &writers);
+    docker(&cluster.hosts[0], "service scale -d shop_db=0").ok();
+    eventually("the task has stopped", || {
+        let running = docker(&cluster.hosts[primary], "ps -q").ok();
+        running.is_empty().then_some(()).ok_or(running)
+    });
+    with_repository(&cluster, "backup").unwrap();
+    with_repository(&cluster, "restore").unwrap();
+    docker(&cluster.hosts[0], "service scale -d shop_db=1").ok();
+    database::check_nothing_lost(
+        &cluster.hosts[writers.await_host()],
+        &writers,
+        &BTreeSet::new(),
+    )
+    .unwrap();
 }
 
 #[test]
@@ -181,10 +211,13 @@ fn a_strict_volume_acknowledges_nothing_without_a_replica() {
     ] {
         await_text(client, line, "commits wait for a replica");
     }
-    let refused = back_up(&cluster);
-    assert!(refused.contains("writes wait for a replica"), "{refused}");
-    let doctor = client.skep(&["swarm", "doctor"]).stdout;
-    assert!(doctor.contains("accepts no commits"), "{doctor}");
+    eventually("the doctor reports it", || {
+        let doctor = client.skep(&["swarm", "doctor"]).stdout;
+        doctor
+            .contains("accepts no commits")
+            .then_some(())
+            .ok_or(doctor)
+    });
     cluster.reconnect(standby).unwrap();
     let primary = await_standby(&cluster, &writers);
     cluster.disconnect(primary).unwrap();

@@ -84,7 +84,7 @@ pub enum BackupFailure {
     #[error("the backup was cancelled, because the volume is no longer available on this node")]
     Moved,
     #[error(
-        "cannot take a snapshot while the volume's writes wait for a replica: restore one, or change sync=strict to sync=true"
+        "the volume's writes wait for a replica: bring one back, or change sync=strict to sync=true"
     )]
     Stalled,
     #[error("volume {0} belongs to the same backup, and is not available on this node")]

@@ -9,9 +9,11 @@ use skep_image::Progress;
 use skep_objects::ErrorKind;
 use skep_objects::api::volume::VolumeCreate;
 use skep_restic::{Backup, Choice, Outcome, Task};
+use skep_runtime::image_disk::sync_unless_stalled;
 use tokio_util::sync::CancellationToken;
 
 use super::replicated_restore::await_replicas;
+use super::snapshot::STALL_TIMEOUT;
 use super::{BackupFailure, Backups, Result, Target, close, process, report_progress};
 
 #[derive(Debug, Clone, Default)]
@@ -101,6 +103,14 @@ impl Backups {
             self.check_unused(volume).await?;
         }
         let shown = self.0.engine.volumes().inspect(volume).await?;
+        if shown
+            .options
+            .iter()
+            .flatten()
+            .any(|(key, value)| key == "sync" && value == "strict")
+        {
+            self.check_writable(volume).await?;
+        }
         let (volumes, replicas) = (self.0.engine.volumes(), self.replicas(volume).await?);
         let (own, name) = (volumes.clone(), volume.clone());
         let restore = Arc::new(blocking(move || own.begin_restore(&name)).await?);
@@ -114,6 +124,14 @@ impl Backups {
         };
         let done: Result<Backup> = done.await;
         close(restore).await;
+        if done.is_ok()
+            && request.force
+            && let Err(BackupFailure::InUse { users, .. }) = self.check_unused(volume).await
+        {
+            progress.status(format!(
+                "WARNING: if {users} had a restored file open, restart it now: what it writes to that file is lost"
+            ));
+        }
         if let Some(replicas) = replicas.filter(|_| done.is_ok()) {
             let replicated = await_replicas(volumes, &replicas.id, progress);
             cancelled.run_until_cancelled(replicated).await;
@@ -173,6 +191,17 @@ impl Backups {
                 Ok((backup, local_id))
             }
             _ => Err(BackupFailure::Broken),
+        }
+    }
+
+    /// Refuses a volume whose writes wait for a replica.
+    async fn check_writable(&self, volume: &str) -> Result<()> {
+        let content = self.open(volume).await?;
+        match blocking(move || Ok(sync_unless_stalled(content.path(), STALL_TIMEOUT))).await? {
+            Err(error) if error.kind() == std::io::ErrorKind::TimedOut => {
+                Err(BackupFailure::Stalled)
+            }
+            _ => Ok(()),
         }
     }
 

@@ -25,7 +25,7 @@ const DATA: &str = "data";
 /// The space on the host's disk that snapshots leave to the running volumes.
 const SPARE_BYTES: u64 = 256 << 20;
 /// Longer than a synchronous volume waits for a lost replica, unless it is strict.
-const STALL_TIMEOUT: Duration = Duration::from_secs(20);
+pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A volume whose image is mounted.
 #[derive(Debug)]

@@ -136,7 +136,7 @@ pub(super) fn whereabouts(replica_set: &ReplicaSet, snapshot_time: Option<u64>) 
         .map(|snapshot_time| format!(" (this one is as of {})", status::time(snapshot_time)));
     format!(
         "primary {host} is down, and no replica is known to be within the maximum lag{}. \
-         Bring {host} back, or continue with the newest replica: docker node rm {host}",
+         Bring {host} back, or make sure that it is off and continue with the newest replica: docker node rm {host}",
         own.unwrap_or_default()
     )
 }
