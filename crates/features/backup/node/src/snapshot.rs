@@ -10,7 +10,8 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use rustix::fs::FallocateFlags;
-use skep_blocks::send::{Live, Sink, Transfer, send};
+use skep_blocks::send::{Live, Transfer, send};
+use skep_blocks::stream::Sink;
 use skep_blocks::{ImageReader, Range, Ranges, stream};
 use skep_restic::{Timestamp, VolumeSnapshot};
 use skep_runtime::device_mount::is_mounted;

@@ -4,12 +4,12 @@
 //! that the file system is frozen. Several file systems are frozen at the same time, so that their copies are
 //! consistent with each other.
 
-use std::io::{self, Write};
+use std::io;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use crate::spool::Spool;
-use crate::stream::{MAX_PIECE, PieceWriter};
+use crate::stream::{MAX_PIECE, Sink};
 use crate::{ImageReader, Ranges};
 
 /// With more than this the file system is not frozen yet.
@@ -53,19 +53,6 @@ pub trait Live {
     /// Where to spool the last changes if they are many. `None` keeps them in memory, which makes the freeze shorter.
     fn spool_directory(&self) -> Option<&Path> {
         None
-    }
-}
-
-/// Where the pieces of one image go.
-pub trait Sink {
-    /// # Errors
-    /// The other end is gone, or has no space.
-    fn piece(&mut self, offset: u64, data: &[u8]) -> io::Result<()>;
-}
-
-impl<W: Write> Sink for PieceWriter<W> {
-    fn piece(&mut self, offset: u64, data: &[u8]) -> io::Result<()> {
-        PieceWriter::piece(self, offset, data)
     }
 }
 

@@ -8,7 +8,7 @@ use std::path::Path;
 use rustix::fs::{Mode, OFlags};
 
 use crate::direct_io::{with_buffer, write_direct};
-use crate::send::Sink;
+use crate::stream::Sink;
 
 pub(crate) enum Spool {
     /// Offsets in the image, with their data.

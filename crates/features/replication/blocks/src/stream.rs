@@ -66,6 +66,19 @@ impl<W: Write> PieceWriter<W> {
     }
 }
 
+/// Where the pieces of one image go.
+pub trait Sink {
+    /// # Errors
+    /// The other end is gone, or has no space.
+    fn piece(&mut self, offset: u64, data: &[u8]) -> io::Result<()>;
+}
+
+impl<W: Write> Sink for PieceWriter<W> {
+    fn piece(&mut self, offset: u64, data: &[u8]) -> io::Result<()> {
+        PieceWriter::piece(self, offset, data)
+    }
+}
+
 /// Whether there is nothing but zeros.
 #[must_use]
 pub fn is_zero(data: &[u8]) -> bool {

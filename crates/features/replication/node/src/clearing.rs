@@ -25,7 +25,11 @@ pub(super) fn start(volume: &Arc<Volume>, standby: String) {
         if epoch(&own) != before {
             return;
         }
-        let answer = own.context.runtime.block_on(own.stop.run_until_cancelled(tokio::time::timeout(LEASE_DURATION, ask(&own, &standby))));
+        let asking = tokio::time::timeout(LEASE_DURATION, ask(&own, &standby));
+        let answer = own
+            .context
+            .runtime
+            .block_on(own.stop.run_until_cancelled(asking));
         // Any other lease needs the rest of its assignment.
         let is_cleared = |it: &Lease| it.primary == own.context.node && it.standby.is_none();
         match answer {
@@ -37,7 +41,7 @@ pub(super) fn start(volume: &Arc<Volume>, standby: String) {
                 state.update_watchdog();
                 own.notify.notify_all();
             }
-            _ => debug!(volume.name = %own.name, "clearing the standby through another manager failed"),
+            _ => debug!(volume.name = %own.name, "direct lease request failed"),
         }
     });
 }
