@@ -7,6 +7,8 @@ use crate::swarmkit::{ContainerSpec, ImageResolution, ServiceSpec, TaskSpec, tas
 pub const RESOLVE_IMAGE_HEADER: &str = "x-skep-resolve-image";
 /// The header and value with which an update keeps the service's image and digest, whatever else changes.
 pub const KEEP_IMAGE: (&str, &str) = (RESOLVE_IMAGE_HEADER, "keep");
+/// The header and value of `--no-resolve-image`, with which a forced update keeps a registry's digest, as other updates do.
+pub const NEVER_RESOLVE: (&str, &str) = (RESOLVE_IMAGE_HEADER, "never");
 /// The header and value with which a name means the image that this manager has just built, whatever a registry has. A client
 /// sends it to `/distribution`, and then with the spec that has the digest from there.
 pub const BUILT_IMAGE: (&str, &str) = ("x-skep-built-image", "true");

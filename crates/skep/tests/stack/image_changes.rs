@@ -45,6 +45,7 @@ fn an_image_changes_only_on_request() {
     skep(&format!("{CREATE} hooked --replicas 0 {app}"));
     publish(2);
     update(host, "db", "--limit-memory 64m", false);
+    update(host, "db", "--force --no-resolve-image", false);
     update(host, "db", "--force", true);
     update(host, "app", "--env-add A=1", true);
     update(host, "app", "--rollback", true);

@@ -5,7 +5,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 use skep_client::{Client, escape};
 use skep_objects::reference::Reference;
-use skep_objects::service_image::BUILT_IMAGE;
+use skep_objects::service_image::{BUILT_IMAGE, NEVER_RESOLVE, RESOLVE_IMAGE_HEADER};
 use tokio::sync::mpsc::unbounded_channel;
 
 use crate::context::Context;
@@ -60,11 +60,11 @@ pub fn service_headers<'a>(
     image: Option<&str>,
     looked_up: bool,
 ) -> Vec<(&'static str, &'a str)> {
-    let resolve = image.and_then(|image| match image.contains('@') {
-        true => Some("false"),
-        false => looked_up.then_some("true"),
-    });
-    let resolve = resolve.map(|it| (skep_objects::service_image::RESOLVE_IMAGE_HEADER, it));
+    let resolve = match image {
+        Some(image) if image.contains('@') => Some((RESOLVE_IMAGE_HEADER, "false")),
+        Some(_) => looked_up.then_some((RESOLVE_IMAGE_HEADER, "true")),
+        None => (!looked_up).then_some(NEVER_RESOLVE),
+    };
     auth.map(|it| ("x-registry-auth", it))
         .into_iter()
         .chain(resolve)

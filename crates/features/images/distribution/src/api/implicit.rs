@@ -19,7 +19,8 @@ pub enum AllowedImage {
 }
 
 impl AllowedImage {
-    pub fn in_update(old: &ServiceSpec, new: &ServiceSpec) -> Self {
+    /// Without `may_resolve`, a forced update counts as any other.
+    pub fn in_update(old: &ServiceSpec, new: &ServiceSpec, may_resolve: bool) -> Self {
         let counter = |spec: &ServiceSpec| spec.task.as_ref().map_or(0, |it| it.force_update);
         // A client that omits the counter resets it.
         let is_forced = counter(new) != counter(old) && counter(new) != 0;
@@ -27,10 +28,10 @@ impl AllowedImage {
         match is_forced {
             // This is how a client runs a schedule now.
             true if is_scheduled_job(new) => Self::Current,
-            true => Self::Newest,
-            false if resolved.is_some_and(|it| it.is_from_registry) => Self::Current,
-            false if what_replaces_tasks(old) == what_replaces_tasks(new) => Self::Current,
-            false => Self::NewestBuild,
+            true if may_resolve => Self::Newest,
+            _ if resolved.is_some_and(|it| it.is_from_registry) => Self::Current,
+            _ if what_replaces_tasks(old) == what_replaces_tasks(new) => Self::Current,
+            _ => Self::NewestBuild,
         }
     }
 }
@@ -111,7 +112,15 @@ mod tests {
             (false, "a", 2, Newest),
         ] {
             let (old, new) = (spec(is_from_registry, "a", 1), spec(false, user, counter));
-            assert_eq!(AllowedImage::in_update(&old, &new), expected);
+            assert_eq!(AllowedImage::in_update(&old, &new, true), expected);
+        }
+    }
+
+    #[test]
+    fn a_forced_update_that_may_not_resolve_takes_only_a_new_build() {
+        for (is_from_registry, expected) in [(true, Current), (false, NewestBuild)] {
+            let (old, new) = (spec(is_from_registry, "a", 1), spec(false, "a", 2));
+            assert_eq!(AllowedImage::in_update(&old, &new, false), expected);
         }
     }
 
@@ -120,8 +129,8 @@ mod tests {
         let (old, mut new) = (spec(false, "a", 0), spec(false, "a", 1));
         let labels = &mut new.annotations.get_or_insert_default().labels;
         labels.insert(SCHEDULE_LABEL.to_owned(), "@daily".to_owned());
-        assert_eq!(AllowedImage::in_update(&old, &new), Newest);
+        assert_eq!(AllowedImage::in_update(&old, &new, true), Newest);
         new.mode = Some(Mode::ReplicatedJob(ReplicatedJob::default()));
-        assert_eq!(AllowedImage::in_update(&old, &new), Current);
+        assert_eq!(AllowedImage::in_update(&old, &new, true), Current);
     }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use skep_api::{ApiVersion, Call};
 use skep_image::{GcState, ImageError, Progress, PullOptions, RegistryAuth};
 use skep_objects::reference::{Reference, is_digest, is_hex_id};
-use skep_objects::service_image::{KEEP_IMAGE, STACK_IMAGE_LABEL};
+use skep_objects::service_image::{KEEP_IMAGE, NEVER_RESOLVE, STACK_IMAGE_LABEL};
 use skep_objects::swarmkit::{ContainerSpec, ImageResolution, Service, ServiceSpec};
 
 use super::implicit::{AllowedImage, held_back};
@@ -36,7 +36,10 @@ struct Wanted {
 /// Sets the image of a spec that is about to be stored. Returns the warnings for the client.
 pub async fn pin(call: &Call, spec: &mut ServiceSpec, current: Option<&Service>) -> Vec<String> {
     let old = current.and_then(|it| it.spec.as_ref());
-    let allowed = old.map_or(AllowedImage::Any, |it| AllowedImage::in_update(it, spec));
+    let may_resolve = call.header(NEVER_RESOLVE.0) != NEVER_RESOLVE.1;
+    let allowed = old.map_or(AllowedImage::Any, |it| {
+        AllowedImage::in_update(it, spec, may_resolve)
+    });
     set_image(call, spec, current, allowed, true).await
 }
 
