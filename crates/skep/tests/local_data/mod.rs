@@ -5,6 +5,7 @@
 
 mod compose;
 mod compose_updates;
+mod full_disk;
 mod moves;
 mod placement;
 mod project_files;

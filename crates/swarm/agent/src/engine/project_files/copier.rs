@@ -12,7 +12,8 @@ use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, fchown, symlink};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{Mode, OFlags};
+use rustix::fs::{FallocateFlags, Mode, OFlags};
+use rustix::io::Errno;
 use sha2::{Digest as _, Sha256};
 use skep_objects::project_files::{Entry, MAX_BYTES};
 
@@ -295,6 +296,7 @@ pub(super) fn write(at: &Path, entry: &Entry, owner: &Entry, in_place: bool) -> 
         return finish(open(at, OFlags::DIRECTORY)?);
     }
     if in_place && let Ok(mut file) = open(at, OFlags::WRONLY) {
+        reserve(&file, entry.data.len() as u64)?;
         file.write_all(&entry.data)?;
         file.set_len(entry.data.len() as u64)?;
         return finish(file);
@@ -305,8 +307,18 @@ pub(super) fn write(at: &Path, entry: &Entry, owner: &Entry, in_place: bool) -> 
         symlink(OsStr::from_bytes(&entry.data), &temporary)?;
     } else {
         let mut file = open(&temporary, OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL)?;
-        file.write_all(&entry.data)?;
-        finish(file)?;
+        file.write_all(&entry.data)
+            .and_then(|()| finish(file))
+            .inspect_err(|_| _ = fs::remove_file(&temporary))?;
     }
     fs::rename(temporary, at)
+}
+
+/// Fails on a full disk before the content changes. A partly written file would count as a container's data, and stay.
+fn reserve(file: &File, bytes: u64) -> io::Result<()> {
+    match rustix::fs::fallocate(file, FallocateFlags::KEEP_SIZE, 0, bytes) {
+        // The others mean an empty file, or a file system that cannot reserve space.
+        Err(error @ (Errno::NOSPC | Errno::DQUOT)) => Err(error.into()),
+        _ => Ok(()),
+    }
 }
