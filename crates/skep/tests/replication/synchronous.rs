@@ -240,6 +240,30 @@ fn a_strict_volume_acknowledges_nothing_without_a_replica() {
 }
 
 #[test]
+fn a_strict_volume_with_three_replicas_replaces_its_standby_and_fails_over_to_the_new_one() {
+    let cluster = Cluster::standard().workers(3).start(SKEP).unwrap();
+    database::import(&cluster).unwrap();
+    let volume = "{driver: skep, driver_opts: {copies: '3', sync: strict}}";
+    database::deploy(&cluster.hosts[0], volume, "node.role == worker");
+    let writers = Writers::start(&cluster.hosts);
+    let inspect = format!("volume inspect {VOLUME}");
+    await_text(&cluster.hosts[0], &inspect, "up to date");
+    let (primary, first) = await_pair(&cluster, &writers);
+
+    cluster.disconnect(first).unwrap();
+    assert_eq!(row_after(&writers, SystemTime::now(), None).host, primary);
+    let (_, second) = await_pair(&cluster, &writers);
+    assert_ne!(second, first);
+
+    // The stale replica returns only when it can no longer get the missing rows from the primary.
+    let failure = (primary, SystemTime::now());
+    cluster.disconnect(primary).unwrap();
+    cluster.reconnect(first).unwrap();
+    let loss = database::await_failover(&cluster, &writers, failure, &BTreeSet::new()).unwrap();
+    assert_eq!(loss.lost.len(), 0);
+}
+
+#[test]
 fn a_strict_volume_is_remounted_after_a_failure_and_released_when_its_node_leaves() {
     let (cluster, writers) = start("sync: strict");
     let (primary, _) = await_pair(&cluster, &writers);

@@ -1,6 +1,7 @@
 //! `swarm upgrade`, on nodes without a service manager.
 
 mod preview_4;
+mod synchronous;
 
 use std::net::SocketAddr;
 use std::path::Path;
