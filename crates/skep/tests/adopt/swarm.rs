@@ -147,6 +147,31 @@ fn a_locked_manager_and_its_worker_are_migrated_and_the_manager_is_rolled_back()
     same(&swarm.facts(0), &before);
 }
 
+#[test]
+fn a_task_runs_after_the_rollback_although_dockerd_has_not_removed_its_container() {
+    let mut swarm = SwarmHosts::start(1, &skep_testkit::dockerd().unwrap());
+    swarm.init("");
+    let create = "service create -q --name once --restart-condition on-failure";
+    let mut words = Vec::from_iter(create.split(' '));
+    words.extend([&swarm.image, "sh", "-c", TALK]);
+    swarm.docker_with_stdin(&words, b"");
+    // A dockerd that stops sometimes exits before it has removed a container. It never removes a renamed one.
+    let id = swarm.docker(0, "ps -q --no-trunc --filter name=once");
+    let name = swarm.docker(0, &format!("inspect -f {{{{.Name}}}} {id}"));
+    swarm.docker(0, &format!("rename {id} renamed"));
+    swarm.adopt(0);
+    swarm.await_tasks(0);
+    let folder = swarm.host(0).dir.join("docker/containers").join(id);
+    let path = folder.join("config.v2.json");
+    let mut record: Value = serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
+    assert_eq!(record["State"]["ExitCode"], 0);
+    record["Name"] = name.into();
+    std::fs::write(path, record.to_string()).unwrap();
+
+    swarm.roll_back(0);
+    swarm.await_tasks(0);
+}
+
 /// `ssh` as the command calls it: it enters the host that has the address.
 const SSH: &str = r#"#!/bin/sh
 while [ "$1" != -- ]; do shift; done

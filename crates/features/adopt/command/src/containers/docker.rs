@@ -1,7 +1,7 @@
 //! dockerd's record of a container: `config.v2.json` and `hostconfig.json` in its folder. The files carry no version;
 //! fields come and go, so that a missing one has its zero value.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -43,6 +43,8 @@ pub(super) struct DockerRecord {
     pub network_settings: DockerNetworks,
     /// With a slash.
     pub name: String,
+    /// The swarm has created it. A label of a task may also come from a committed image.
+    pub managed: bool,
     pub restart_count: i64,
     pub has_been_started_before: bool,
     pub has_been_manually_stopped: bool,
@@ -116,6 +118,17 @@ impl DockerContainer {
 
     /// All of dockerd's containers, except those of swarm tasks.
     pub fn all(host: &Host) -> Result<Vec<Self>> {
+        Self::matching(host, |it| it.task().is_none())
+    }
+
+    /// The containers of these tasks. A dockerd that stops may exit before it has removed them.
+    pub fn of_tasks(host: &Host, tasks: &BTreeSet<String>) -> Result<Vec<Self>> {
+        Self::matching(host, |it| {
+            it.record.managed && it.task().is_some_and(|task| tasks.contains(task))
+        })
+    }
+
+    fn matching(host: &Host, is_wanted: impl Fn(&Self) -> bool) -> Result<Vec<Self>> {
         let root = host.docker.join("containers");
         let mut all = Vec::new();
         for entry in fs::read_dir(&root).map_err(FileError::on("read", &root))? {
@@ -130,14 +143,13 @@ impl DockerContainer {
                 read => all.push(read?),
             }
         }
-        all.retain(|it| !it.is_task());
+        all.retain(is_wanted);
         all.sort_by(|one, other| one.record.created.cmp(&other.record.created));
         Ok(all)
     }
 
-    fn is_task(&self) -> bool {
-        let labels = &self.record.config.labels;
-        labels.iter().any(|labels| labels.contains_key(TASK))
+    fn task(&self) -> Option<&String> {
+        self.record.config.labels.as_ref()?.get(TASK)
     }
 
     pub fn name(&self) -> &str {

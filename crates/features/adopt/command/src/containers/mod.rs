@@ -16,6 +16,7 @@ mod new_containers;
 mod new_objects;
 mod old_paths;
 mod rollback;
+mod skep_state;
 mod survey;
 mod translate;
 mod volumes;
@@ -38,7 +39,8 @@ use contents::Contents;
 use docker::DockerContainer;
 pub(crate) use networks::bridges;
 pub(crate) use rollback::REMOVED_VOLUMES;
-pub use rollback::{Rollback, SkepObjects};
+pub use rollback::Rollback;
+pub use skep_state::SkepObjects;
 
 /// The migration of containers, volumes and networks. Images are a separate part.
 #[derive(Debug, Default)]

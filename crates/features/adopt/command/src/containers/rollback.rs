@@ -5,17 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use skep_files::FileError;
 
 use super::contents::Contents;
-use super::docker::{DockerContainer, TASK};
+use super::docker::DockerContainer;
 use super::layers::WritableLayers;
 use super::new_containers::in_creation_order;
 use super::new_objects::{
     give_container, give_volume, is_same_network, redefine_volume, remove_network,
 };
+use super::skep_state::{SkepObjects, runs};
 use super::{connections, logs, networks, survey, volumes};
 use crate::error::{AdoptError, Result};
 use crate::finding::Finding;
@@ -27,62 +27,6 @@ use crate::step;
 /// Below Docker's data root: its directories of the volumes that were removed since. They may be on a disk of their own.
 pub(crate) const REMOVED_VOLUMES: &str = "volumes/.skep-removed";
 
-/// A snapshot of skep's objects, from its API.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub struct SkepObjects {
-    pub containers: Vec<Value>,
-    pub volumes: Vec<Value>,
-    pub networks: Vec<Value>,
-}
-
-impl SkepObjects {
-    /// Asks skep.
-    pub fn of(skep: &Api) -> Result<Self> {
-        let list = |value: &Value| value.as_array().cloned().unwrap_or_default();
-        let mut containers = Vec::new();
-        for container in list(&skep.get("/containers/json?all=1")?) {
-            // The swarm makes new ones.
-            if container["Labels"][TASK].is_string() {
-                continue;
-            }
-            let id = container["Id"].as_str().unwrap_or_default();
-            containers.push(skep.get(&format!("/containers/{id}/json"))?);
-        }
-        let networks = list(&skep.get("/networks")?);
-        let is_own = |it: &Value| it["Scope"] == "local" && it["Name"] != "docker_gwbridge";
-        Ok(Self {
-            containers,
-            volumes: list(&skep.get("/volumes")?["Volumes"]),
-            networks: networks.into_iter().filter(is_own).collect(),
-        })
-    }
-
-    /// Names of volumes, ids of everything else.
-    pub fn keys(&self) -> BTreeSet<String> {
-        let ids = self.containers.iter().chain(&self.networks);
-        let ids = ids.map(|it| text(it, "Id"));
-        let names = self.volumes.iter().map(|it| text(it, "Name"));
-        ids.chain(names).map(str::to_owned).collect()
-    }
-
-    /// The same, with the containers that ran in `before` marked as running.
-    pub(crate) fn running_as_in(mut self, before: &Self) -> Self {
-        let ran = before.running();
-        for container in &mut self.containers {
-            if ran.contains(text(container, "Id")) {
-                container["State"]["Running"] = json!(true);
-            }
-        }
-        self
-    }
-
-    /// Ids of the containers that run.
-    pub fn running(&self) -> BTreeSet<String> {
-        let running = self.containers.iter().filter(|it| runs(it));
-        running.map(|it| text(it, "Id").to_owned()).collect()
-    }
-}
-
 /// The state of a rollback.
 #[derive(Debug)]
 pub struct Rollback {
@@ -92,10 +36,6 @@ pub struct Rollback {
     pub own: BTreeSet<String>,
     /// Containers that are to be started by dockerd, by their ids there.
     pub to_start: Vec<String>,
-}
-
-fn runs(container: &Value) -> bool {
-    container["State"]["Running"] == true
 }
 
 impl Rollback {
@@ -160,6 +100,10 @@ impl Rollback {
             };
             steps.extend(changes(&container, now)?);
             steps.extend(logs::steps_back(&contents, &container.folder, id)?);
+        }
+        // dockerd would take the old exit code for the task's, and a task that has completed may never be restarted.
+        for container in DockerContainer::of_tasks(host, &self.now.tasks)? {
+            steps.extend(removal(host, &container, &layers)?);
         }
         for volume in volumes::all(host)? {
             let is_here = |it: &Value| text(it, "Name") == volume.name;
@@ -332,7 +276,7 @@ fn aside(host: &Host, folder: &Path) -> Step {
     }
 }
 
-/// A container that was removed since: dockerd would start it again.
+/// For a container that was removed or replaced since.
 fn removal(
     host: &Host,
     container: &DockerContainer,
