@@ -7,6 +7,7 @@ mod dependencies;
 mod doc_comments;
 mod edges;
 mod file_lengths;
+mod http_clients;
 mod links;
 mod log_fields;
 mod module_cycles;

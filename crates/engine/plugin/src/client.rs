@@ -52,10 +52,9 @@ impl Client {
             path: address.base(),
             reason,
         };
-        let mut http = reqwest::Client::builder()
+        let mut http = skep_web::builder()
             .tls_backend_preconfigured(address.tls().map_err(bad)?)
             .pool_max_idle_per_host(0)
-            .redirect(reqwest::redirect::Policy::none())
             .no_proxy();
         if let Address::Unix(path) = address {
             http = http.unix_socket(path.as_path());

@@ -114,21 +114,28 @@ impl Access {
                 ),
                 false => secret,
             };
-            // Submodules of one project are mostly beside it.
-            let github = "https://github.com/";
-            let scope = if remote.starts_with(github) {
-                github
-            } else {
-                remote
-            };
-            let env = vec![
-                ("GIT_CONFIG_COUNT", "1".to_owned()),
-                ("GIT_CONFIG_KEY_0", format!("http.{scope}.extraheader")),
-                ("GIT_CONFIG_VALUE_0", format!("Authorization: {value}")),
-            ];
-            return Self { env, _agent: None };
+            return Self::with_authorization(remote, &value);
         }
         Self::default()
+    }
+
+    fn with_authorization(remote: &str, value: &str) -> Self {
+        // Submodules of one project are mostly beside it.
+        let github = "https://github.com/";
+        // After a redirect, git sends the header to the new server. GitHub redirects only to itself, for renamed repositories.
+        let (scope, redirects) = if remote.starts_with(github) {
+            (github, "initial")
+        } else {
+            (remote, "false")
+        };
+        let env = vec![
+            ("GIT_CONFIG_COUNT", "2".to_owned()),
+            ("GIT_CONFIG_KEY_0", format!("http.{scope}.extraheader")),
+            ("GIT_CONFIG_VALUE_0", format!("Authorization: {value}")),
+            ("GIT_CONFIG_KEY_1", format!("http.{scope}.followRedirects")),
+            ("GIT_CONFIG_VALUE_1", redirects.to_owned()),
+        ];
+        Self { env, _agent: None }
     }
 }
 
@@ -285,4 +292,19 @@ impl Checkout<'_> {
 
 fn no_reference(name: &str) -> BuildError {
     BuildError::NotFound(format!("repository does not contain ref {name}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn git_follows_no_redirect_with_a_secret() {
+        let remote = "https://git.test/a.git";
+        let mut git = std::process::Command::new("git");
+        git.args(["config", "--get-urlmatch", "http.followRedirects", remote]);
+        let access = Access::with_authorization(remote, "hush");
+        let output = git.envs(access.env).output().unwrap();
+        assert_eq!(output.stdout, b"false\n");
+    }
 }

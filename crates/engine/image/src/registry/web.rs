@@ -36,7 +36,7 @@ impl WebClient {
 
     pub(super) fn new(proxies: &Proxies, trust: Trust) -> Result<Self, ImageError> {
         let bad = |error: reqwest::Error| ImageError::Registry(error_texts::innermost(&error));
-        let client = Client::builder()
+        let client = skep_web::builder()
             .tls_backend_preconfigured(trust.client_config()?)
             .user_agent(USER_AGENT)
             .connect_timeout(CONNECT_TIMEOUT)
@@ -51,7 +51,7 @@ impl WebClient {
         id: &str,
         addr: SocketAddr,
     ) -> Result<Self, ImageError> {
-        let client = Client::builder()
+        let client = skep_web::builder()
             .tls_backend_preconfigured(tls)
             .user_agent(USER_AGENT)
             .connect_timeout(NODE_CONNECT_TIMEOUT)
@@ -84,7 +84,7 @@ impl WebClient {
             .map_err(|error| ImageError::invalid("address", error_texts::innermost(&error)))?;
         let failed = error_texts::failed(request.method(), request.url());
         tokio::select! {
-            answered = self.0.execute(request) => {
+            answered = skep_web::send(RequestBuilder::from_parts(self.0.clone(), request)) => {
                 answered.map_err(|error| failed(&error_texts::innermost(&error)))
             }
             () = over => Err(failed(error_texts::TIMEOUT_TEXT)),

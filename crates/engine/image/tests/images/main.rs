@@ -13,6 +13,7 @@ mod layer;
 mod neighbours;
 mod odd;
 mod pulls;
+mod redirects;
 mod server;
 mod store;
 mod transfers;

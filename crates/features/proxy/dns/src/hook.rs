@@ -26,10 +26,10 @@ impl Hook {
         };
         let body = serde_json::json!({ "fqdn": fqdn, "value": change.value });
         let request = request.header("content-type", "application/json");
-        match request.body(body.to_string()).send().await {
+        match skep_web::send(request.body(body.to_string())).await {
             Ok(response) if response.status().is_success() => Ok(()),
             Ok(response) => Err(format!("it answers {}", response.status())),
-            Err(error) => Err(error.without_url().to_string()),
+            Err(error) => Err(error.to_string()),
         }
     }
 }

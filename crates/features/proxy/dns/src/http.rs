@@ -4,6 +4,7 @@ use std::error::Error as _;
 use std::time::Duration;
 
 use reqwest::{Client, Method, StatusCode, Url};
+use skep_web::RequestError;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc2822;
 use tokio::time::Instant;
@@ -54,7 +55,7 @@ impl Endpoint {
             for (name, value) in headers {
                 request = request.header(*name, value);
             }
-            let sent = request.body(body.to_owned()).send().await;
+            let sent = skep_web::send(request.body(body.to_owned())).await;
             let mut response = sent.map_err(describe)?;
             let mut bytes = Vec::new();
             while let Some(chunk) = response.chunk().await.map_err(describe)? {
@@ -97,8 +98,8 @@ fn retry_after(response: &reqwest::Response) -> Option<Duration> {
 }
 
 /// Leaves out the URL, which can contain a password.
-fn describe(error: reqwest::Error) -> String {
-    let error = error.without_url();
+fn describe(error: impl Into<RequestError>) -> String {
+    let error: RequestError = error.into();
     match std::iter::successors(error.source(), |&it| it.source()).last() {
         Some(cause) => format!("{error}: {cause}"),
         None => error.to_string(),

@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http_body_util::BodyExt as _;
 use instant_acme::{BodyWrapper, BytesResponse, Error, HttpClient};
+use skep_web::RequestError;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc2822;
 
@@ -38,7 +39,7 @@ impl Web {
             .map_err(|error| error.to_string())?
             .with_root_certificates(roots)
             .with_no_client_auth();
-        let mut builder = reqwest::Client::builder();
+        let mut builder = skep_web::builder();
         if let Some(proxy) = proxy {
             builder = builder.proxy(proxy.clone()?);
         }
@@ -67,13 +68,9 @@ impl Web {
 
     /// The JSON at a URL, and the time in its `Retry-After`.
     pub async fn get(&self, url: &str) -> Result<(serde_json::Value, Option<i64>), String> {
-        let answer = self
-            .client
-            .get(url)
-            .send()
-            .await
-            .and_then(reqwest::Response::error_for_status)
-            .map_err(|error| cause(&error))?;
+        let answer = skep_web::send(self.client.get(url)).await;
+        let answer = answer.map_err(|error| cause(&error))?;
+        let answer = answer.error_for_status().map_err(|error| cause(&error))?;
         let retry_at = retry_at(answer.headers());
         let content = answer.bytes().await.map_err(|error| cause(&error))?;
         Ok((
@@ -93,21 +90,21 @@ impl HttpClient for Web {
             retry_at: noted,
         } = self.clone();
         Box::pin(async move {
-            let other = |error: reqwest::Error| Error::Other(cause(&error).into());
+            let other = |error: RequestError| Error::Other(cause(&error).into());
             let (parts, body) = request.into_parts();
             let Ok(content) = body.collect().await;
             let asked = client
                 .request(parts.method, parts.uri.to_string())
                 .headers(parts.headers)
                 .body(content.to_bytes());
-            let answer = asked.send().await.map_err(other)?;
+            let answer = skep_web::send(asked).await.map_err(other)?;
             if let (429 | 503, Some(at)) = (answer.status().as_u16(), retry_at(answer.headers())) {
                 noted.store(at, Ordering::Relaxed);
             }
             let mut response = http::Response::new(());
             *response.status_mut() = answer.status();
             *response.headers_mut() = answer.headers().clone();
-            let content = answer.bytes().await.map_err(other)?;
+            let content = answer.bytes().await.map_err(|error| other(error.into()))?;
             Ok(BytesResponse {
                 parts: response.into_parts().0,
                 body: Box::new(content),
@@ -117,8 +114,8 @@ impl HttpClient for Web {
 }
 
 /// The outer errors only say that a request has failed.
-fn cause(error: &reqwest::Error) -> String {
-    let causes = std::iter::successors(Some(error as &dyn std::error::Error), |it| it.source());
+fn cause(error: &dyn std::error::Error) -> String {
+    let causes = std::iter::successors(Some(error), |&error| error.source());
     causes.last().map(ToString::to_string).unwrap_or_default()
 }
 

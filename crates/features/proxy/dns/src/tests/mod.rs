@@ -7,7 +7,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use axum::Router;
-use axum::http::Uri;
+use axum::http::{HeaderMap, Uri};
+use axum::response::Redirect;
 
 use crate::credentials::Credentials;
 use crate::lookup::Resolver;
@@ -17,7 +18,7 @@ fn client() -> reqwest::Client {
     let tls = rustls::ClientConfig::builder()
         .with_root_certificates(rustls::RootCertStore::empty())
         .with_no_client_auth();
-    let builder = reqwest::Client::builder().tls_backend_preconfigured(tls);
+    let builder = skep_web::builder().tls_backend_preconfigured(tls);
     builder.no_proxy().build().unwrap()
 }
 
@@ -96,4 +97,24 @@ async fn hooks_are_called_as_lego_calls_them() {
     // The port is invalid, so nothing is sent.
     let records = hook("http://ann:hush@127.0.0.1:99999/hush");
     assert_fails(records, "a.test", "the --acme-dns endpoint").await;
+}
+
+#[tokio::test]
+async fn a_redirect_to_another_server_carries_no_api_key() {
+    let heard = Arc::new(Mutex::new(Vec::new()));
+    let log = heard.clone();
+    let handler = move |headers: HeaderMap| async move {
+        log.lock().unwrap().push(format!("{headers:?}"));
+    };
+    let other = serve(Router::new().fallback(handler)).await;
+    let redirect = move || async move { Redirect::temporary(&other) };
+    let api = serve(Router::new().fallback(redirect)).await;
+    let credentials = Credentials::parse("", &[]).unwrap();
+    let endpoint = crate::http::Endpoint::new(&api, &credentials, client()).unwrap();
+    let headers = vec![("x-auth-key", "hush".to_owned())];
+    let url = endpoint.url("/zones").unwrap();
+    let sent = endpoint.send(reqwest::Method::GET, url, &headers, "");
+    assert_eq!(sent.await.unwrap().0, 200);
+    let heard = heard.lock().unwrap();
+    assert!(!heard[0].contains("hush"), "{heard:?}");
 }

@@ -238,12 +238,11 @@ fn client() -> std::result::Result<Client, String> {
         .map_err(|error| error.to_string())?
         .with_root_certificates(roots)
         .with_no_client_auth();
-    let client = Client::builder()
+    let client = skep_web::builder()
         .tls_backend_preconfigured(tls)
         .user_agent(concat!("skep/", env!("CARGO_PKG_VERSION")))
         .connect_timeout(CONNECT_TIMEOUT)
         .timeout(REQUEST_TIMEOUT)
-        .redirect(reqwest::redirect::Policy::none())
         .build();
     client.map_err(|error| innermost(&error))
 }
