@@ -3,6 +3,7 @@
 mod compose;
 mod flags;
 mod image_commands;
+mod image_shapes;
 mod platforms;
 mod requests;
 

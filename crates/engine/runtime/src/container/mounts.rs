@@ -15,6 +15,10 @@ use super::paths::{PathKind, Root, by_fd, host_path, is_directory};
 use crate::cgroup::CgroupPaths;
 use crate::sys::mount::{attributes, mount, set_attributes};
 
+/// A mount covers a link at these paths and does not follow it, because Docker replaces such a link. Its target is often
+/// in `/run`, which the container may cover with another mount.
+const NAME_FILES: [&str; 3] = ["/etc/hostname", "/etc/hosts", "/etc/resolv.conf"];
+
 /// The context that mounts need besides their own options.
 #[derive(Debug)]
 pub(crate) struct MountContext<'a> {
@@ -183,7 +187,11 @@ fn attach_at(root: &Root, target: &Path, tree: &OwnedFd) -> io::Result<()> {
     } else {
         PathKind::File
     };
-    let at = root.ensure(target, want)?;
+    let is_name_file = NAME_FILES.iter().any(|file| target == Path::new(file));
+    let at = match root.find_no_follow(target) {
+        Ok(at) if is_name_file => at,
+        _ => root.ensure(target, want)?,
+    };
     if is_directory(&at)? != (want == PathKind::Directory) {
         return Err(io::Error::from_raw_os_error(libc::ENOTDIR));
     }

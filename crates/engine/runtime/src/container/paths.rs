@@ -1,8 +1,10 @@
 //! Resolves paths in an untrusted root file system. No link leads outside.
 
+use std::ffi::OsStr;
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
-use std::path::{Component, Path, PathBuf};
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::{Path, PathBuf};
 
 use rustix::fs::{CWD, Mode, OFlags, ResolveFlags};
 use rustix::io::Errno;
@@ -21,6 +23,8 @@ pub(crate) enum PathKind {
 }
 
 const PATH_HANDLE: OFlags = OFlags::PATH.union(OFlags::CLOEXEC);
+/// Bounds the recursion, whose depth the links of an image decide.
+const MAX_MISSING_PARTS: usize = 256;
 
 impl Root {
     pub(crate) fn open(path: &Path) -> io::Result<Self> {
@@ -86,24 +90,37 @@ impl Root {
         }
     }
 
-    /// Finds `path`, making what is missing.
+    /// A handle of the last part of `path` itself, also if that is a link.
+    pub(crate) fn find_no_follow(&self, path: &Path) -> Result<OwnedFd, Errno> {
+        self.open_with(path, PATH_HANDLE | OFlags::NOFOLLOW, ResolveFlags::IN_ROOT)
+    }
+
+    /// Finds `path`, making what is missing. The target of a dangling link is made too, inside the root.
     pub(crate) fn ensure(&self, path: &Path, want: PathKind) -> io::Result<OwnedFd> {
+        self.ensure_within(path, want, MAX_MISSING_PARTS)
+    }
+
+    fn ensure_within(&self, path: &Path, want: PathKind, depth: usize) -> io::Result<OwnedFd> {
         match self.find(path) {
             Err(Errno::NOENT) => {}
             other => return Ok(other?),
         }
-        if path.components().any(|part| part == Component::ParentDir) {
-            return Err(Errno::INVAL.into());
+        let depth = depth.checked_sub(1).ok_or(Errno::LOOP)?;
+        let parent = path.parent().ok_or(Errno::NOENT)?;
+        let dir = self.ensure_within(parent, PathKind::Directory, depth)?;
+        // A path that ends with `..` has no name, and exists now.
+        if let Some(name) = path.file_name() {
+            if let Ok(target) = rustix::fs::readlinkat(&dir, name, Vec::new()) {
+                let target = parent.join(OsStr::from_bytes(target.as_bytes()));
+                self.ensure_within(&target, want, depth)?;
+            } else {
+                self.create(&dir, name, want)?;
+            }
         }
-        let (Some(parent), Some(name)) = (path.parent(), path.file_name()) else {
-            return Err(Errno::NOENT.into());
-        };
-        let parent = self.ensure(parent, PathKind::Directory)?;
-        self.create(&parent, name, want)?;
         Ok(self.find(path)?)
     }
 
-    fn create(&self, dir: &OwnedFd, name: &std::ffi::OsStr, want: PathKind) -> io::Result<()> {
+    fn create(&self, dir: &OwnedFd, name: &OsStr, want: PathKind) -> io::Result<()> {
         let made = match want {
             PathKind::Directory => rustix::fs::mkdirat(dir, name, Mode::from_raw_mode(0o755)),
             PathKind::File => rustix::fs::openat(
@@ -115,8 +132,8 @@ impl Root {
             .map(drop),
         };
         match made {
-            // A dangling link is there: its target is not for us to make.
-            Err(Errno::EXIST) => Err(io::Error::from_raw_os_error(libc::ENOENT)),
+            // Another container has made it in a shared volume meanwhile.
+            Err(Errno::EXIST) => Ok(()),
             other => Ok(other?),
         }
     }
@@ -210,11 +227,18 @@ mod tests {
     }
 
     #[test]
-    fn a_dangling_link_is_not_followed_to_make_things() {
+    fn the_target_of_a_dangling_link_is_made_inside_the_root() {
         let tree = Tree::new("dangling");
         symlink("/nowhere/else", tree.0.join("link")).unwrap();
+        symlink("../gone/../run", tree.0.join("relative")).unwrap();
+        symlink("missing/../circle", tree.0.join("circle")).unwrap();
         let root = Root::open(&tree.0).unwrap();
-        assert!(root.ensure(Path::new("/link"), PathKind::File).is_err());
+        let ensure = |path: &str| root.ensure(Path::new(path), PathKind::File);
+        ensure("/link").unwrap();
+        assert!(tree.0.join("nowhere/else").is_file());
+        ensure("/relative/file").unwrap();
+        assert!(tree.0.join("run/file").is_file());
+        assert!(ensure("/circle").is_err());
         assert!(root.find_plain(Path::new("/link")).is_err());
     }
 }

@@ -69,11 +69,7 @@ pub(crate) fn prepare(
 pub(super) fn write_docker_marks(rootfs: &Path) -> io::Result<()> {
     let root = Root::open(rootfs)?;
     root.ensure(Path::new("/.dockerenv"), PathKind::File)?;
-    let etc = match root.ensure(Path::new("/etc"), PathKind::Directory) {
-        // An image may have a link there that leads nowhere.
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        etc => etc?,
-    };
+    let etc = root.ensure(Path::new("/etc"), PathKind::Directory)?;
     match rustix::fs::symlinkat("/proc/mounts", &etc, "mtab") {
         Err(Errno::EXIST | Errno::NOTDIR) | Ok(()) => Ok(()),
         Err(error) => Err(error.into()),

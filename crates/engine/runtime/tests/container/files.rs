@@ -19,8 +19,9 @@ fn links_in_the_image_do_not_lead_mounts_astray() {
         bundle.rootfs().join("link"),
     )
     .unwrap();
-    // Resolved inside the root the target does not exist: refused, and nothing made outside.
-    assert!(bundle.create().is_err());
+    let outcome = bundle.run();
+    let inside = bundle.rootfs().join(outside.strip_prefix("/").unwrap());
+    assert!(inside.join("inside").is_dir(), "{outcome:?}");
     assert_eq!(fs::read_dir(&outside).unwrap().count(), 0);
 
     let bundle = Bundle::shell("true");

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use nix::mount::{MsFlags, mount};
 use rustix::fs::CWD;
 use rustix::mount::{MoveMountFlags, OpenTreeFlags, move_mount, open_tree};
+use skep_image::layered_root::LayeredRoot;
 use skep_objects::ids::new_hex_id;
 
 use crate::container::files::Files;
@@ -178,12 +179,12 @@ pub(in crate::container) fn attach(mounts: Vec<DetachedMount<'_>>) -> Result<()>
         let is_dir = rustix::fs::fstat(&tree)
             .map(|stat| rustix::fs::FileType::from_raw_mode(stat.st_mode).is_dir())
             .map_err(|error| fail("bind")(error.into()))?;
-        match make_place(target, is_dir) {
+        let place = match make_place(target, is_dir) {
             Err(_) if bound.is_own => continue,
             made => made.map_err(fail("create"))?,
-        }
-        let flags = MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH | MoveMountFlags::MOVE_MOUNT_T_SYMLINKS;
-        move_mount(&tree, "", CWD, target, flags).map_err(|error| fail("mount")(error.into()))?;
+        };
+        let flags = MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH;
+        move_mount(&tree, "", CWD, &place, flags).map_err(|error| fail("mount")(error.into()))?;
         read_only.extend(bound.is_read_only.then_some(target));
     }
     // The outer mount is attached last, because the mount points inside it are created before that.
@@ -195,17 +196,23 @@ pub(in crate::container) fn attach(mounts: Vec<DetachedMount<'_>>) -> Result<()>
     Ok(())
 }
 
-fn make_place(target: &Path, is_dir: bool) -> std::io::Result<()> {
-    if target.exists() {
-        return Ok(());
+/// Finds or creates the mount point, with the runtime's rules for links: a mount covers one at a name file, and follows all others.
+fn make_place(target: &Path, is_dir: bool) -> std::io::Result<PathBuf> {
+    let etc = Path::new("/etc");
+    let is_name_file = NAME_FILES.iter().any(|name| etc.join(name) == target);
+    let followed = LayeredRoot::new([PathBuf::from("/")]).follow(target, !is_name_file);
+    let followed = followed.ok_or(rustix::io::Errno::LOOP)?;
+    if followed.missing.as_os_str().is_empty() {
+        return Ok(followed.found.path);
     }
+    let place = followed.found.path.join(followed.missing);
     if is_dir {
-        return std::fs::create_dir_all(target);
+        std::fs::create_dir_all(&place)?;
+    } else {
+        std::fs::create_dir_all(place.parent().unwrap_or(&place))?;
+        std::fs::File::create(&place)?;
     }
-    if let Some(parent) = target.parent() {
-        std::fs::create_dir_all(parent)?;
-    }
-    std::fs::File::create(target).map(drop)
+    Ok(place)
 }
 
 /// Mounts a read-only root on which mount points can be created. What is written goes to memory.
