@@ -107,6 +107,17 @@ impl Attributes {
         }
         Ok(rfs::utimensat(dir, name, &self.late.times, flags)?)
     }
+
+    /// Sets the attributes of a hard link's entry, if they give the file another owner or mode. Otherwise it is left alone:
+    /// `chown` always clears capabilities, which such an entry rarely repeats.
+    pub fn set_on_hard_link(&self, dir: &OwnedFd, name: &Path) -> io::Result<()> {
+        let stat = rfs::statat(dir, name, AtFlags::SYMLINK_NOFOLLOW)?;
+        let has_owner = stat.st_uid == self.uid.as_raw() && stat.st_gid == self.gid.as_raw();
+        if has_owner && stat.st_mode & 0o7777 == self.mode.bits() {
+            return Ok(());
+        }
+        self.set(dir, name, FileType::from_raw_mode(stat.st_mode))
+    }
 }
 
 impl DeferredAttributes {

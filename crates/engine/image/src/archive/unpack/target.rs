@@ -119,6 +119,7 @@ impl Target {
                 let source = self.open_dir(target.parent().unwrap_or(Path::new("")), false)?;
                 remove_if_there(dir, name)?;
                 rfs::linkat(&source, source_name, dir, name, AtFlags::empty())?;
+                attributes.set_on_hard_link(dir, name)?;
                 return Ok(0);
             }
             _ => {}

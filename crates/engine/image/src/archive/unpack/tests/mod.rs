@@ -58,6 +58,26 @@ fn owner_mode_and_time_are_kept() {
 }
 
 #[test]
+fn a_hard_link_sets_the_owner_and_mode_of_its_file() {
+    let mut tar = Builder::new(Vec::new());
+    entry(&mut tar, EntryType::Regular, "file", None, b"hello");
+    let mut link = Header::new_gnu();
+    link.set_entry_type(EntryType::Link);
+    link.set_mode(0o640);
+    link.set_uid(1);
+    link.set_gid(2);
+    link.set_size(0);
+    tar.append_link(&mut link, "link", "file").unwrap();
+    let (dir, result) = applied(tar);
+    result.unwrap();
+    let meta = fs::metadata(dir.path().join("root/file")).unwrap();
+    assert_eq!(
+        (meta.uid(), meta.gid(), meta.mode() & 0o7777),
+        (1, 2, 0o640)
+    );
+}
+
+#[test]
 fn whiteouts_become_overlay_marks() {
     let mut tar = Builder::new(Vec::new());
     entry(&mut tar, EntryType::Regular, "d/.wh.gone", None, b"");
