@@ -8,7 +8,7 @@ use skep_objects::platform::Platform;
 use skep_objects::reference::Reference;
 
 use super::blobs::{digest_of, verify};
-use super::manifest::{choose, index_from, manifest_from};
+use super::manifest::{PlatformSearch, index_from, manifest_from};
 use super::pins::ImageHold;
 use super::progress::short;
 use super::staged_archive::StagedArchive;
@@ -158,8 +158,9 @@ impl Images {
     ) -> Result<ImageHold, ImageError> {
         let mut document = staged.need(&blob_name(digest))?;
         verify("manifest", digest, &digest_of(&document))?;
-        if let Ok(index) = index_from(&document) {
-            let digest = choose(&index, platform)?;
+        let mut search = PlatformSearch::new(platform);
+        while let Ok(index) = index_from(&document) {
+            let digest = search.next_digest(&index)?;
             document = staged.need(&blob_name(&digest))?;
             verify("manifest", &digest, &digest_of(&document))?;
         }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use oci_spec::image::{Descriptor, ImageIndex, ImageManifest};
+use oci_spec::image::{ImageIndex, ImageManifest};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -22,6 +22,9 @@ pub(super) const INDEX_TYPES: [&str; 2] = [
     "application/vnd.oci.image.index.v1+json",
     "application/vnd.docker.distribution.manifest.list.v2+json",
 ];
+
+/// How many indexes one search reads. Each may count as a pull at the registry.
+const MAX_INDEXES: usize = 8;
 
 /// The media type of a plugin's config.
 pub(super) const PLUGIN_CONFIG_TYPE: &str = "application/vnd.docker.plugin.v1+json";
@@ -100,33 +103,63 @@ fn check_kind(config_type: &str) -> Result<(), ImageError> {
     }
 }
 
-/// The digest of the image of an index that runs best on a platform; on this host without one.
+/// The digest of the entry of an index that runs best on a platform; on this host without one.
 pub(super) fn choose(index: &ImageIndex, wanted: Option<&Platform>) -> Result<String, ImageError> {
-    let host = host_platform();
-    let fits = wanted.unwrap_or(&host);
-    let distance = |entry: &Descriptor| match entry.platform() {
-        Some(own) => fits.distance_to(&platform_of(own)),
-        // An entry without a platform could be anything; an explicit match is preferred.
-        None => Some(u32::MAX),
-    };
-    let fitting = index.manifests().iter();
-    let fitting = fitting.filter_map(|entry| Some((distance(entry)?, entry)));
-    match fitting.min_by_key(|(distance, _)| *distance) {
-        Some((_, entry)) => Ok(entry.digest().to_string()),
-        None => {
-            let wanted = wanted.map_or_else(|| Platform::host().to_string(), Platform::to_string);
-            let own = index
-                .manifests()
-                .iter()
-                .filter_map(|entry| entry.platform().as_ref());
-            let own = own.map(|own| platform_of(own).to_string());
-            // Attestations have no platform.
-            let has: BTreeSet<String> = own.filter(|own| !own.starts_with("unknown")).collect();
-            Err(ImageError::NoPlatform {
-                wanted,
-                has: has.into_iter().collect(),
-            })
+    PlatformSearch::new(wanted).next_digest(index)
+}
+
+/// Searches an index, and the indexes nested in it, for the image of a platform. The caller fetches the documents.
+pub(super) struct PlatformSearch<'a> {
+    /// This host's platform without one.
+    wanted: Option<&'a Platform>,
+    /// Digests of the fitting entries that were not tried yet, the best last.
+    candidates: Vec<String>,
+    /// The platforms of all entries so far, for the error.
+    offered: BTreeSet<String>,
+    index_count: usize,
+}
+
+impl<'a> PlatformSearch<'a> {
+    pub fn new(wanted: Option<&'a Platform>) -> Self {
+        Self {
+            wanted,
+            candidates: Vec::new(),
+            offered: BTreeSet::new(),
+            index_count: 0,
         }
+    }
+
+    /// The document to fetch after `index`: its best entry, or else the next best of the indexes above it.
+    pub fn next_digest(&mut self, index: &ImageIndex) -> Result<String, ImageError> {
+        self.index_count += 1;
+        if self.index_count > MAX_INDEXES {
+            return Err(ImageError::invalid("manifest", "too many nested indexes"));
+        }
+        let host = host_platform();
+        let fits = self.wanted.unwrap_or(&host);
+        let mut fitting = Vec::new();
+        for entry in index.manifests() {
+            let own = entry.platform().as_ref().map(platform_of);
+            let distance = match &own {
+                Some(own) => fits.distance_to(own),
+                // An entry without a platform could be anything; an explicit match is preferred.
+                None => Some(u32::MAX),
+            };
+            fitting.extend(distance.map(|distance| (distance, entry.digest().to_string())));
+            // Attestations have no platform.
+            let own = own.map(|own| own.to_string());
+            self.offered
+                .extend(own.filter(|own| !own.starts_with("unknown")));
+        }
+        fitting.sort_by_key(|(distance, _)| *distance);
+        let best_last = fitting.into_iter().rev().map(|(_, digest)| digest);
+        self.candidates.extend(best_last);
+        self.candidates.pop().ok_or_else(|| ImageError::NoPlatform {
+            wanted: self
+                .wanted
+                .map_or_else(|| Platform::host().to_string(), Platform::to_string),
+            has: self.offered.iter().cloned().collect(),
+        })
     }
 }
 

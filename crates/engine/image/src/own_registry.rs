@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use skep_objects::reference::Reference;
 
-use super::manifest::{FetchedManifest, ParsedManifest, choose, parse};
+use super::manifest::{FetchedManifest, ParsedManifest, PlatformSearch, parse};
 use super::pull::PulledImage;
 use super::served::ServedManifest;
 use super::store::Images;
@@ -122,23 +122,22 @@ impl Images {
         let Some(named) = self.in_own_registry(reference).await? else {
             return Ok(None);
         };
-        let Some(top) = self.own_manifest(&named)?.map(FetchedManifest::from) else {
+        let Some(mut document) = self.own_manifest(&named)?.map(FetchedManifest::from) else {
             return Ok(None);
         };
-        let digest = top.digest.clone();
-        let (document, manifest, index) = match parse(&top)? {
-            ParsedManifest::Manifest(manifest) => (top, manifest, None),
-            ParsedManifest::Index(index) => {
-                let chosen = reference.with_digest(&choose(&index, options.platform.as_ref())?)?;
-                let Some(document) = self.own_manifest(&chosen)? else {
-                    return Ok(None);
-                };
-                let document = FetchedManifest::from(document);
-                let ParsedManifest::Manifest(manifest) = parse(&document)? else {
-                    return Ok(None);
-                };
-                (document, manifest, Some(top.content))
-            }
+        let digest = document.digest.clone();
+        let mut search = PlatformSearch::new(options.platform.as_ref());
+        let mut indexes = Vec::new();
+        let manifest = loop {
+            let chosen = match parse(&document)? {
+                ParsedManifest::Manifest(manifest) => break manifest,
+                ParsedManifest::Index(index) => search.next_digest(&index)?,
+            };
+            let Some(next) = self.own_manifest(&reference.with_digest(&chosen)?)? else {
+                return Ok(None);
+            };
+            indexes.insert(0, document.content);
+            document = next.into();
         };
         progress.about(
             reference.tag().unwrap_or("latest"),
@@ -147,9 +146,7 @@ impl Images {
         let _hold = self.hold_marked(manifest.config().digest().as_ref(), options.gc_state);
         let image = self.receive_image(&document, &manifest).await?;
         let id = image.id().to_owned();
-        if let Some(index) = index {
-            self.keep_documents(&id, &[index])?;
-        }
+        self.keep_documents(&id, &indexes)?;
         let Some(is_new) = self.name_pulled(reference, &digest, &id, options.gc_state)? else {
             return Ok(None);
         };

@@ -10,7 +10,7 @@ use tracing::{Instrument as _, debug, info_span};
 
 use super::gc_mark::GcState;
 use super::index::{LayerRecord, Record};
-use super::manifest::{FetchedManifest, INDEX_TYPES, ParsedManifest, choose, parse};
+use super::manifest::{FetchedManifest, ParsedManifest, PlatformSearch, parse};
 use super::progress::short;
 use super::store::{Images, now};
 use super::swarm::Source;
@@ -155,9 +155,7 @@ impl Images {
             progress.status(told);
         }
         let digest = top.digest.clone();
-        let index = INDEX_TYPES.contains(&top.media_type.as_str());
-        let index = index.then(|| top.content.clone());
-        let (fetched, manifest) =
+        let (fetched, manifest, indexes) =
             manifest_for_platform(source, top, options.platform.as_ref()).await?;
         debug!(duration = ?begun.elapsed(), "image found");
         source.know(&fetched.content);
@@ -172,9 +170,7 @@ impl Images {
             self.fetch_image(source, &fetched, &manifest, progress)
                 .await?;
         }
-        if let Some(index) = &index {
-            self.keep_documents(&id, &[index])?;
-        }
+        self.keep_documents(&id, &indexes)?;
         let is_new = self.name_pulled(reference, &digest, &id, options.gc_state)?;
         let is_new = is_new.ok_or_else(|| ImageError::NotFound(id.clone()))?;
         progress.status(format!("Digest: {digest}"));
@@ -310,22 +306,20 @@ impl Images {
     }
 }
 
-/// Follows an index to the manifest of one image.
+/// Follows indexes to the manifest of one image. Also returns the indexes that it read, the outermost last.
 async fn manifest_for_platform(
     source: &Source,
-    fetched: FetchedManifest,
+    mut fetched: FetchedManifest,
     platform: Option<&Platform>,
-) -> Result<(FetchedManifest, ImageManifest), ImageError> {
-    match parse(&fetched)? {
-        ParsedManifest::Manifest(manifest) => Ok((fetched, *manifest)),
-        ParsedManifest::Index(index) => {
-            let fetched = source.manifest(&choose(&index, platform)?).await?;
-            match parse(&fetched)? {
-                ParsedManifest::Manifest(manifest) => Ok((fetched, *manifest)),
-                ParsedManifest::Index(_) => {
-                    Err(ImageError::invalid("manifest", "nested image index"))
-                }
-            }
-        }
+) -> Result<(FetchedManifest, ImageManifest, Vec<Vec<u8>>), ImageError> {
+    let mut search = PlatformSearch::new(platform);
+    let mut indexes = Vec::new();
+    loop {
+        let digest = match parse(&fetched)? {
+            ParsedManifest::Manifest(manifest) => return Ok((fetched, *manifest, indexes)),
+            ParsedManifest::Index(index) => search.next_digest(&index)?,
+        };
+        indexes.insert(0, fetched.content);
+        fetched = source.manifest(&digest).await?;
     }
 }

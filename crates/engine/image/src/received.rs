@@ -8,6 +8,7 @@ use super::blobs::digest_of;
 use super::index::{LayerRecord, Record};
 use super::manifest::{FetchedManifest, ParsedManifest, choose, parse};
 use super::pins::ImageHold;
+use super::served::leads_to;
 use super::store::Images;
 use super::{ImageConfig, ImageError, Progress};
 
@@ -119,7 +120,8 @@ impl Images {
         let image_of = |manifest: &str| {
             let index = self.index();
             let mut records = index.records.values();
-            let record = records.find(|record| record.manifest == manifest)?;
+            // A nested index was received before, and is among the documents of its image.
+            let record = records.find(|record| leads_to(record, manifest))?;
             Some(record.id.clone())
         };
         let best = choose(index, None)?;

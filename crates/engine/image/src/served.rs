@@ -205,6 +205,6 @@ impl Images {
     }
 }
 
-fn leads_to(record: &Record, digest: &str) -> bool {
+pub(super) fn leads_to(record: &Record, digest: &str) -> bool {
     record.manifest == digest || record.documents.iter().any(|document| document == digest)
 }

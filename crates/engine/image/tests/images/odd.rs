@@ -7,6 +7,7 @@ use skep_image::{
     HistoryEntry, ImageStep, Images, Progress, ProgressMessage, PullOptions, RegistryAuth,
     RemovalStep,
 };
+use skep_objects::platform::Platform;
 use tokio::sync::mpsc::unbounded_channel;
 
 use crate::layer::{import, layer, name, open};
@@ -96,6 +97,44 @@ async fn an_image_of_any_age_is_pulled() {
         let pulled = images.pull(&target, &options, &quiet).await;
         assert_eq!(pulled.unwrap().id, digest, "{kind}");
     }
+}
+
+#[tokio::test]
+async fn nested_indexes_are_searched_for_the_platform() {
+    const INDEX: &str = "application/vnd.oci.image.index.v1+json";
+    const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
+    let registry = Registry::start();
+    let put = |kind: &str, document: serde_json::Value| {
+        let content = document.to_string();
+        let digest = registry.put_manifest("web", "latest", kind, content.as_bytes());
+        json!({"mediaType": kind, "digest": digest, "size": content.len()})
+    };
+    let id = registry.put_blob("web", WITHOUT_LAYERS.as_bytes());
+    let config_type = "application/vnd.oci.image.config.v1+json";
+    let config = json!({"mediaType": config_type, "digest": id, "size": WITHOUT_LAYERS.len()});
+    let manifest = json!({"schemaVersion": 2, "config": config, "layers": []});
+    let mut entry = put(MANIFEST, manifest);
+    let inner = ["s390x", "amd64"].map(|architecture| {
+        entry["platform"] = json!({"os": "linux", "architecture": architecture});
+        put(INDEX, json!({"schemaVersion": 2, "manifests": [entry]}))
+    });
+    let outer = put(INDEX, json!({"schemaVersion": 2, "manifests": inner}));
+
+    let dir = tempfile::tempdir().unwrap();
+    let images = open(dir.path());
+    let target = name(&format!("{}/web:latest", registry.address));
+    let options = PullOptions {
+        platform: Some(Platform::new("linux", "amd64", "")),
+        ..PullOptions::default()
+    };
+    let pulled = images.pull(&target, &options, &Progress::none()).await;
+    assert_eq!(pulled.unwrap().id, id);
+    // Other nodes get the same documents from here.
+    let served = images.served_manifest(&target, true).await.unwrap();
+    assert_eq!(outer["digest"], served.digest);
+    let nested = target.with_digest(inner[1]["digest"].as_str().unwrap());
+    let served = images.served_manifest(&nested.unwrap(), true).await;
+    assert_eq!(served.unwrap().media_type, INDEX);
 }
 
 /// An image with another setting than `parent`.
