@@ -10,6 +10,7 @@ use skep_objects::ids::new_hex_id;
 
 use super::ImageError;
 use super::blobs::{HashingReader, verify};
+use super::implicit_dirs;
 use super::index::LayerRecord;
 use super::recipe::Recipe;
 use crate::archive::{self, UnpackError};
@@ -90,7 +91,10 @@ impl Layers {
             source,
         })?;
         let mut stream = HashingReader::new(stream);
-        let size = archive::apply_layer(&diff, &mut stream).map_err(refused)?;
+        let unpacked = archive::unpack_layer(&diff, &mut stream).map_err(refused)?;
+        implicit_dirs::write_list(&diff, &unpacked.implicit_dirs)
+            .map_err(ImageError::io("write", new.path()))?;
+        let size = unpacked.size_bytes;
         let diff_id = stream.finish().map_err(|source| ImageError::Stream {
             what: "read layer",
             source,
@@ -105,6 +109,30 @@ impl Layers {
         // Also if another operation stored the layer: it may not have synced the name yet.
         self.sync_names()?;
         Ok((diff_id, size))
+    }
+
+    /// Stores the correction of [`implicit_dirs`] for the layers of an image, if they need one.
+    pub fn correct_implicit_dirs(&self, layers: &[LayerRecord]) -> Result<(), ImageError> {
+        let dirs = layers.iter().map(|layer| self.path(&layer.diff_id));
+        let dirs: Vec<PathBuf> = dirs.collect();
+        let Some(target) = implicit_dirs::correction_paths(&dirs).last() else {
+            return Ok(());
+        };
+        let correction = implicit_dirs::correction(&dirs);
+        let Some(correction) = correction.map_err(ImageError::io("prepare", &target))? else {
+            return Ok(());
+        };
+        let new = TempTree::create(&self.root, "new-")
+            .map_err(ImageError::io("create a directory in", &self.root))?;
+        let dir = new.path().join("diff");
+        fs::create_dir(&dir).map_err(ImageError::io("create", &dir))?;
+        archive::apply_layer(&dir, correction.as_slice()).map_err(refused)?;
+        self.sync()?;
+        match rustix::fs::rename(&dir, &target) {
+            // Another image has the same layers.
+            Ok(()) | Err(Errno::NOTEMPTY | Errno::EXIST) => self.sync(),
+            Err(error) => Err(ImageError::io("rename", target)(error.into())),
+        }
     }
 
     /// Gives a complete layer its final name. If another operation has stored the same layer, that one stays and

@@ -9,6 +9,8 @@
 //!                        by a prune or after a day if they are not resumed
 //! layers/<26 hex>/diff   an unpacked layer, as an overlayfs lower directory; named by its diff id
 //! layers/<26 hex>/notes  how the archive of a layer from another engine is put together
+//! layers/<26 hex>/implicit  the directories that the layer's archive has no entry for
+//! layers/<26 hex>/dirs-*    their owners and modes in an image that ends with this layer
 //! layers/new-*           layers being unpacked; removed at start
 //! records/<hex>.json     one image: its config, its manifest, its layers
 //! repositories/*.json    what was pushed to this node as to a registry
@@ -39,6 +41,7 @@ mod growing_file;
 mod host;
 mod image;
 mod image_archive;
+mod implicit_dirs;
 mod import;
 mod index;
 pub mod layered_root;
@@ -100,7 +103,7 @@ pub use remove::{ImageUser, ImageUsers, RemovalStep};
 pub use repositories::{PushedManifest, Repository};
 pub use served::{ServedBlob, ServedManifest};
 pub use steps::ImageStep;
-pub use store::{ImageEvent, Images, once_each};
+pub use store::{ImageEvent, Images, overlay_stack};
 pub use swarm::{LastCopy, NamedImage, Neighbours, SwarmTag};
 pub use tag::check_tag;
 pub use uploads::UploadError;

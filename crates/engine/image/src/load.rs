@@ -209,6 +209,7 @@ impl Images {
             pins.push(pin);
             layers.push(layer);
         }
+        self.0.layers.correct_implicit_dirs(&layers)?;
         self.record(config, layers, None, &BTreeMap::new())?;
         Ok(hold)
     }

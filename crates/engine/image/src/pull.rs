@@ -296,6 +296,7 @@ impl Images {
         let manifest = fetched.content.clone();
         self.on_disk(move |images| {
             let _pins = pins;
+            images.0.layers.correct_implicit_dirs(&record.layers)?;
             images.0.blobs.put(&config_blob)?;
             images.0.blobs.put(&manifest)?;
             images.index().put(record)

@@ -94,6 +94,9 @@ impl Images {
                 blob,
             });
         }
+        let stack = layers.clone();
+        self.on_disk(move |images| images.0.layers.correct_implicit_dirs(&stack))
+            .await?;
         self.0.blobs.put(&document.content)?;
         self.index().put(Record {
             id: id.clone(),

@@ -12,6 +12,7 @@ use super::arrivals::ArrivingBlob;
 use super::blobs::Blobs;
 use super::find::{find, find_any};
 use super::image::Image;
+use super::implicit_dirs::correction_paths;
 use super::index::{Index, Record};
 use super::layers::Layers;
 use super::own_registry::OwnRegistry;
@@ -259,8 +260,7 @@ impl Images {
 
     /// The same by the image's record.
     pub fn lower_dirs_of(&self, record: &Record) -> Vec<PathBuf> {
-        let layers = record.layers.iter().rev();
-        once_each(layers.map(|layer| self.0.layers.path(&layer.diff_id)))
+        overlay_stack(&self.layer_dirs(record))
     }
 
     /// The directory of each layer, the lowest first. Equal layers have one directory.
@@ -320,13 +320,19 @@ impl Images {
     }
 }
 
-/// Layers, topmost first, without lower duplicates: overlayfs rejects them, and they add nothing. Empty layers
-/// are identical, and images have many.
-pub fn once_each(layers: impl IntoIterator<Item = PathBuf>) -> Vec<PathBuf> {
+/// The lower directories for overlayfs, topmost first, of layers that are given lowest first. They include the
+/// corrections of implicit directories, also that of a base image.
+pub fn overlay_stack(layers: &[PathBuf]) -> Vec<PathBuf> {
+    let mut stack = Vec::new();
+    for (layer, correction) in layers.iter().zip(correction_paths(layers)) {
+        stack.push(layer.clone());
+        stack.extend(correction.exists().then_some(correction));
+    }
+    stack.reverse();
+    // overlayfs rejects duplicates, and the lower ones add nothing. Empty layers are identical, and images have many.
     let mut seen = BTreeSet::new();
-    let mut layers: Vec<PathBuf> = layers.into_iter().collect();
-    layers.retain(|layer| seen.insert(layer.clone()));
-    layers
+    stack.retain(|dir| seen.insert(dir.clone()));
+    stack
 }
 
 /// RFC 3339, in UTC, to the nanosecond.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use skep_image::layered_root::LayeredRoot;
 use skep_image::tree::TempTree;
-use skep_image::{LayerRecord, once_each};
+use skep_image::{LayerRecord, overlay_stack};
 
 use super::HeldImage;
 use crate::cache::Snapshot;
@@ -78,7 +78,8 @@ impl Tree {
             TreeLayer::Image(_, dir) | TreeLayer::Folder(dir) => dir.clone(),
             TreeLayer::Snapshot(snapshot) => snapshot.diff(),
         };
-        once_each(self.layers.iter().rev().map(dir))
+        let dirs: Vec<PathBuf> = self.layers.iter().map(dir).collect();
+        overlay_stack(&dirs)
     }
 
     /// Differs from tree to tree.

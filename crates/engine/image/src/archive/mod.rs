@@ -15,6 +15,7 @@ mod writer;
 
 pub use owners::{IdRange, OwnerMap};
 pub(crate) use reader::{Entry, Reader};
+pub(crate) use unpack::unpack_layer;
 pub use unpack::{
     CopyRules, UnpackError, apply_context, apply_copy, apply_layer, apply_over, apply_tree,
 };

@@ -9,6 +9,7 @@ mod certificates;
 mod concurrency;
 mod debian_registry;
 mod gc;
+mod implicit_dirs;
 mod layer;
 mod neighbours;
 mod odd;

@@ -7,6 +7,7 @@
 mod files;
 mod target;
 
+use std::collections::BTreeSet;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
@@ -55,9 +56,23 @@ pub struct CopyRules {
 
 /// Applies a layer to the empty directory `root`; gives the bytes of file content.
 pub fn apply_layer(root: &Path, stream: impl Read) -> Result<u64, UnpackError> {
+    unpack_layer(root, stream).map(|layer| layer.size_bytes)
+}
+
+pub(crate) struct UnpackedLayer {
+    pub size_bytes: u64,
+    /// The directories for which the archive has no entry.
+    pub implicit_dirs: BTreeSet<PathBuf>,
+}
+
+pub(crate) fn unpack_layer(root: &Path, stream: impl Read) -> Result<UnpackedLayer, UnpackError> {
     let root = rfs::open(root, OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())
         .map_err(|error| UnpackError::Io(root.to_owned(), error.into()))?;
-    Target::new(root, PathBuf::new(), UnpackMode::Layer).apply(Reader::new(stream))
+    let mut target = Target::new(root, PathBuf::new(), UnpackMode::Layer);
+    Ok(UnpackedLayer {
+        size_bytes: target.apply(Reader::new(stream))?,
+        implicit_dirs: target.into_implicit_dirs(),
+    })
 }
 
 /// Unpacks into the directory `into` of the file system that is the thread's own root.

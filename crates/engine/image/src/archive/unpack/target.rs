@@ -1,6 +1,6 @@
 //! The file system that an archive is unpacked into, and its entries one by one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
 use std::os::fd::OwnedFd;
 use std::path::{Component, Path, PathBuf};
@@ -26,6 +26,8 @@ pub(super) struct Target {
     parent: Option<(PathBuf, OwnedFd)>,
     /// By path, so that an archive that repeats an entry does not use memory for each repetition.
     late: BTreeMap<PathBuf, DeferredAttributes>,
+    /// Directories that were made for an entry below them, and have had no entry of their own.
+    implicit_dirs: BTreeSet<PathBuf>,
 }
 
 impl Target {
@@ -36,7 +38,13 @@ impl Target {
             style,
             parent: None,
             late: BTreeMap::new(),
+            implicit_dirs: BTreeSet::new(),
         }
+    }
+
+    /// The directories for which the archive had no entry.
+    pub fn into_implicit_dirs(self) -> BTreeSet<PathBuf> {
+        self.implicit_dirs
     }
 
     /// Applies all entries; gives the bytes of file content.
@@ -103,6 +111,7 @@ impl Target {
             EntryType::Directory => {
                 make_directory(dir, name)?;
                 attributes.set(dir, name, FileType::Directory)?;
+                self.implicit_dirs.remove(&path);
                 self.late.insert(path, attributes.late);
                 return Ok(0);
             }
@@ -116,7 +125,7 @@ impl Target {
                 let source_name = target
                     .file_name()
                     .ok_or_else(|| EntryError::Refused("links to the root".to_owned()))?;
-                let source = self.open_dir(target.parent().unwrap_or(Path::new("")), false)?;
+                let source = self.open_beneath(target.parent().unwrap_or(Path::new("")))?;
                 remove_if_there(dir, name)?;
                 rfs::linkat(&source, source_name, dir, name, AtFlags::empty())?;
                 attributes.set_on_hard_link(dir, name)?;
@@ -216,14 +225,14 @@ impl Target {
         if current.is_some_and(|(current, _)| current == path) {
             return Ok(());
         }
-        let dir = self.open_dir(path, true)?;
+        let dir = self.ensure_dir(path)?;
         self.parent = Some((path.to_owned(), dir));
         Ok(())
     }
 
-    fn open_dir(&self, path: &Path, create: bool) -> io::Result<OwnedFd> {
+    fn ensure_dir(&mut self, path: &Path) -> io::Result<OwnedFd> {
         match self.open_beneath(path) {
-            Err(Errno::NOENT) if create => {}
+            Err(Errno::NOENT) => {}
             result => return Ok(result?),
         }
         let mut made = PathBuf::new();
@@ -232,6 +241,7 @@ impl Target {
             match rfs::mkdirat(&above, part.as_os_str(), Mode::from_raw_mode(0o755)) {
                 Ok(()) => {
                     made.push(part);
+                    self.implicit_dirs.insert(made.clone());
                     if let Some(owner) = self.owner() {
                         let (uid, gid) = match self.owners() {
                             Some(owners) => owners.outward(owner)?,
