@@ -5,6 +5,7 @@ mod flags;
 mod image_commands;
 mod image_shapes;
 mod platforms;
+mod portainer;
 mod requests;
 
 use std::path::PathBuf;

@@ -9,6 +9,7 @@ use skep_objects::api::encode::{ZERO_TIME, parse_time, rfc3339_nano};
 use skep_objects::api::image::{GraphDriver, HistoryItem, ImageInspect, Metadata, RootFs};
 
 use super::summary::{bytes, manifests};
+use crate::http::version::Fields;
 use crate::settings::ApiVersion;
 
 /// How to run an image: Docker's container config in JSON.
@@ -20,11 +21,12 @@ fn unix(time: Option<&str>) -> i64 {
 }
 
 pub fn inspect(
-    version: ApiVersion,
+    fields: Fields,
     images: &Images,
     image: &Image,
     with_manifests: bool,
 ) -> ImageInspect {
+    let version = fields.oldest;
     let config = &image.config;
     let size = bytes(image.size_bytes());
     let old = version < ApiVersion(1, 45);
@@ -33,7 +35,7 @@ pub fn inspect(
         let is_included = version < ApiVersion(1, 52) || !text.is_empty();
         is_included.then(|| text.to_owned())
     };
-    let nobody = match version < ApiVersion(1, 44) {
+    let nobody = match fields.newest < ApiVersion(1, 44) {
         true => ZERO_TIME.to_owned(),
         false => String::new(),
     };

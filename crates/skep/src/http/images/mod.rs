@@ -20,6 +20,7 @@ use skep_objects::reference::Reference;
 
 use super::call::{self, Call, Response};
 use super::error::{ApiError, Result};
+use crate::http::version::Fields;
 use crate::settings::ApiVersion;
 
 pub use summary::usage;
@@ -109,7 +110,8 @@ async fn inspect(call: &Call, name: &str) -> Result<Response> {
     let images = call.api.images();
     let image = images.named_for(name, platform.as_ref())?;
     let manifests = manifests && !is_known_to_compose_by_id(call, &image).await?;
-    call::ok(&inspect::inspect(call.version, images, &image, manifests))
+    let fields = Fields::of(call);
+    call::ok(&inspect::inspect(fields, images, &image, manifests))
 }
 
 /// Compose identifies an image by its manifest if it gets one, and else by its id, as with Docker's classic store. It would

@@ -12,6 +12,7 @@ use time::OffsetDateTime;
 use super::selection;
 use crate::http::call::Call;
 use crate::http::error::Result;
+use crate::http::version::Fields;
 use crate::settings::ApiVersion;
 
 /// To the nanosecond: several images may be made within a second.
@@ -26,7 +27,7 @@ pub(super) fn bytes(count: u64) -> i64 {
 
 /// Rows of `GET /images/json`.
 pub fn summaries(call: &Call, images: &[Image]) -> Vec<ImageSummary> {
-    let old = call.version < ApiVersion(1, 44);
+    let old = Fields::of(call).oldest < ApiVersion(1, 44);
     let users = call.api.images().count_users();
     images
         .iter()

@@ -23,7 +23,7 @@ pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
         ("GET", ["version"]) => call::ok(&version(&call.api.facts)),
         ("GET", ["info"]) => {
             let mut info = info::info(&call.api).await;
-            version::answers::info(call.version, &mut info);
+            version::answers::info(version::Fields::of(&call), &mut info);
             call::ok(&info)
         }
         ("GET", ["system", "figures"]) => call::ok(&usage_history(&call)),
@@ -33,7 +33,8 @@ pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
         }
         ("POST", ["system", "dump"]) => super::dump::dump(call).await,
         ("GET", ["system", "df"]) => {
-            call::ok(&usage::disk_usage(&call.api, call.version, &call.query).await?)
+            let fields = version::Fields::of(&call);
+            call::ok(&usage::disk_usage(&call.api, fields, &call.query).await?)
         }
         ("POST", ["auth"]) => {
             let auth: api::AuthConfig = call.json().await?;

@@ -11,7 +11,7 @@ use skep_objects::api::volume::Volume;
 use crate::http::Api;
 use crate::http::error::{ApiError, Result};
 use crate::http::query::Query;
-use crate::http::version::answers;
+use crate::http::version::{Fields, answers};
 use crate::settings::ApiVersion;
 
 /// What is on the disk, by kind: lists as ever, and since 1.52 sums.
@@ -144,7 +144,8 @@ impl Form {
 }
 
 /// Measures what `type` asks for, or everything.
-pub async fn disk_usage(api: &Api, version: ApiVersion, query: &Query) -> Result<DiskUsage> {
+pub async fn disk_usage(api: &Api, fields: Fields, query: &Query) -> Result<DiskUsage> {
+    let version = fields.newest;
     // Before 1.42 clients could not request only some types.
     let asked = query.all("type");
     let kinds: Vec<&str> = asked.filter(|_| version >= ApiVersion(1, 42)).collect();
@@ -159,7 +160,7 @@ pub async fn disk_usage(api: &Api, version: ApiVersion, query: &Query) -> Result
         (told.containers, told.container_usage) = form.tell(containers(api, version).await?);
     }
     if wants("image") {
-        let usage = images(api, version).await?;
+        let usage = images(api, fields.oldest).await?;
         told.layers_size = form.lists.then_some(usage.total_size);
         (told.images, told.image_usage) = form.tell(usage);
     }

@@ -6,7 +6,7 @@ use skep_objects::api::network::Network;
 use skep_objects::api::stats::Stats;
 use skep_objects::api::system::Info;
 
-use super::ApiVersion;
+use super::{ApiVersion, Fields};
 
 /// `GET /containers/{id}/json`.
 pub fn container(version: ApiVersion, container: &mut ContainerInspect) {
@@ -58,7 +58,8 @@ pub fn tells_addresses(version: ApiVersion) -> bool {
 }
 
 /// `GET /info`.
-pub fn info(version: ApiVersion, info: &mut Info) {
+pub fn info(fields: Fields, info: &mut Info) {
+    let version = fields.newest;
     if version < ApiVersion(1, 44) {
         for runtime in info.runtimes.values_mut() {
             runtime.status = None;
@@ -69,6 +70,8 @@ pub fn info(version: ApiVersion, info: &mut Info) {
     }
     if version < ApiVersion(1, 49) {
         info.firewall_backend = None;
+    }
+    if fields.oldest < ApiVersion(1, 49) {
         for commit in [
             &mut info.containerd_commit,
             &mut info.runc_commit,
@@ -81,6 +84,8 @@ pub fn info(version: ApiVersion, info: &mut Info) {
     }
     if version < ApiVersion(1, 50) {
         info.discovered_devices = Vec::new();
+    }
+    if fields.oldest < ApiVersion(1, 50) {
         info.bridge_nf_iptables = Some(false);
         info.bridge_nf_ip6tables = Some(false);
     }

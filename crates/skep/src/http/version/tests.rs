@@ -126,7 +126,7 @@ fn answers_have_what_a_version_reads() {
             ..Info::default()
         };
         info.runc_commit.id = "c0ffee".to_owned();
-        answers::info(version(minor), &mut info);
+        answers::info(version(minor).into(), &mut info);
         serde_json::to_value(&info).expect("JSON")
     };
     let (old, mid, new) = (info(48), info(49), info(50));
