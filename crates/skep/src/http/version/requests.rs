@@ -172,13 +172,18 @@ fn mac_address(
         wanted.keys().next().map_or(mode, String::as_str).to_owned()
     } else {
         let is_main = |name: &&String| *name == mode || (mode == "default" && *name == "bridge");
-        let main = wanted.keys().find(is_main).cloned();
+        // A copy of an inspected container has names as keys, also if its network mode is an id.
+        let by_id = wanted.iter().find_map(|(name, settings)| {
+            let has_id = settings.as_ref()?.network_id.starts_with(mode);
+            has_id.then_some(name)
+        });
+        let main = wanted.keys().find(is_main).or(by_id).cloned();
         main.ok_or_else(|| ApiError::invalid(NO_MAIN_NETWORK))?
     };
     let settings = wanted.entry(name).or_default().get_or_insert_default();
     if settings.mac_address.is_empty() {
         settings.mac_address.clone_from(address);
-    } else if settings.mac_address != *address {
+    } else if !settings.mac_address.eq_ignore_ascii_case(address) {
         return Err(ApiError::invalid(
             "the container-wide MAC address must match the endpoint-specific MAC address for the main network, or be left empty",
         ));

@@ -107,6 +107,8 @@ fn the_mac_address_of_a_container_is_that_of_its_main_network() {
     assert_eq!(new["Endpoints"]["n"]["MacAddress"], mac);
     assert_eq!(new["Endpoints"]["o"]["MacAddress"], "");
     assert!(warnings[0].contains("MacAddress field is now deprecated"));
+    let (by_id, _) = ask(44, "c0f", json!({"n": {"NetworkID": "c0ffee"}})).expect("good");
+    assert_eq!(by_id["Endpoints"]["n"]["MacAddress"], mac);
     let (alone, _) = ask(44, "", json!({})).expect("good");
     assert_eq!(alone["Endpoints"]["default"]["MacAddress"], mac);
     let other = json!({"n": {"MacAddress": "02:00:00:00:00:08"}});

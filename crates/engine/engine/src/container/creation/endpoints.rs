@@ -20,8 +20,12 @@ pub(super) fn wanted_endpoints(
     let mut wanted = BTreeMap::new();
     for (name, settings) in networking.endpoints_config.iter().flatten() {
         let name = if name == "default" { "bridge" } else { name };
-        validate(name, &settings.clone().unwrap_or_default())?;
-        wanted.insert(name.to_owned(), settings.clone().unwrap_or_default());
+        let mut settings = settings.clone().unwrap_or_default();
+        validate(name, &settings)?;
+        if has_generated_mac(&settings) {
+            settings.mac_address.clear();
+        }
+        wanted.insert(name.to_owned(), settings);
     }
     for attachment in managed.iter().flat_map(|managed| &managed.networks) {
         let address = |v4: bool| {
@@ -61,6 +65,13 @@ pub(super) fn wanted_endpoints(
         wanted.entry(mode.to_owned()).or_default();
     }
     Ok(wanted)
+}
+
+/// Whether the settings are a copy from a running container, with the MAC address that was made from its IP address.
+/// Nobody chose that one, and the next container with that IP address gets it too.
+fn has_generated_mac(settings: &EndpointSettings) -> bool {
+    let generated = settings.ip_address.parse().map(skep_net::Mac::from_ip);
+    generated.is_ok_and(|mac| mac.to_string() == settings.mac_address)
 }
 
 pub(super) fn network_name(attachment: &OverlayAttachment) -> String {

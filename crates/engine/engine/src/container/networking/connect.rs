@@ -15,7 +15,7 @@ use crate::container::networking::{
 };
 use crate::error::{EngineError, Result};
 use crate::network::NetworkRecord;
-use crate::record::RunState;
+use crate::record::{Record, RunState};
 
 impl Networking {
     /// Connects a container to a network. `asked` is the name or id that the user typed, which only the
@@ -36,6 +36,7 @@ impl Networking {
         let name = known.as_ref().map_or(asked, |network| &network.name);
         let wanted = EndpointSettings {
             network_id: known.as_ref().map_or_else(String::new, |it| it.id.clone()),
+            mac_address: mac_address(&record, name, &wanted),
             ..wanted
         };
         refuse_network(&record, name)?;
@@ -87,6 +88,7 @@ impl Networking {
         }
         let wanted = EndpointSettings {
             network_id: network.id.clone(),
+            mac_address: mac_address(&record, &network.name, &wanted),
             ..wanted
         };
         if is_live(&state) {
@@ -210,6 +212,14 @@ impl Networking {
 }
 
 impl Networking {}
+
+/// New settings for a network of a stopped container keep its MAC address, unless they name another.
+fn mac_address(record: &Record, network: &str, wanted: &EndpointSettings) -> String {
+    match record.endpoints.get(network) {
+        Some(earlier) if wanted.mac_address.is_empty() => earlier.mac_address.clone(),
+        _ => wanted.mac_address.clone(),
+    }
+}
 
 fn marked_for_removal(container: &Container) -> String {
     format!(

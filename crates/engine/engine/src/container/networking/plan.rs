@@ -139,7 +139,7 @@ impl Networking {
 }
 
 /// The network that the network mode names: by its name, else by the beginning of its id.
-fn main_network(record: &Record) -> Option<&str> {
+pub(in crate::container) fn main_network(record: &Record) -> Option<&str> {
     let mode = record.host_config.network_mode.as_str();
     let mut all = record.endpoints.iter().filter(|_| !mode.is_empty());
     let by_name = record.endpoints.get_key_value(mode);

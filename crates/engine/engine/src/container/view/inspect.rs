@@ -7,6 +7,7 @@ use skep_objects::api::network::EndpointSettings;
 
 use crate::container::Container;
 use crate::container::confinement::Confinement;
+use crate::container::networking::plan::main_network;
 use crate::container::networking::{GATEWAY_ENDPOINT, ports};
 use crate::container::view::Views;
 use crate::error::Result;
@@ -48,6 +49,7 @@ impl Views {
         let execs = self.execs.of(&container.id);
         let confinement =
             Confinement::of(&record, &self.config, &self.containers).unwrap_or_default();
+        let mac_address = configured_mac_address(&record);
         api::ContainerInspect {
             id: record.id.clone(),
             created: record.created.clone(),
@@ -74,7 +76,10 @@ impl Views {
                 links: self.networking.shown_links(&record),
                 ..record.host_config
             },
-            config: record.config,
+            config: api::Config {
+                mac_address,
+                ..record.config
+            },
             ..api::ContainerInspect::default()
         }
     }
@@ -98,6 +103,16 @@ impl Views {
             ),
             name: "overlay2".to_owned(),
         }
+    }
+}
+
+/// The MAC address that the user chose for the main network. Older clients know only this field, and copy it when they
+/// re-create a container. So it never shows a generated address.
+fn configured_mac_address(record: &Record) -> String {
+    let main = main_network(record).and_then(|name| record.endpoints.get(name));
+    match main {
+        Some(endpoint) if !endpoint.mac_address.is_empty() => endpoint.mac_address.clone(),
+        _ => record.config.mac_address.clone(),
     }
 }
 
