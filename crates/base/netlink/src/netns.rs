@@ -4,9 +4,11 @@
 use std::fs::{self, File};
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use rustix::fs::{Mode, OFlags, StatFs, openat};
 use rustix::mount::{UnmountFlags, mount_bind, unmount};
 use rustix::thread::{LinkNameSpaceType, UnshareFlags, move_into_link_name_space};
 
@@ -90,6 +92,26 @@ impl Netns {
         }
     }
 
+    /// Like [`Netns::open`], for a pin that an earlier daemon may have mounted in another mount namespace, as under
+    /// systemd's `PrivateTmp`. Such a namespace is pinned here too.
+    pub fn recover(pin: &Path) -> Result<Option<Netns>, NetnsError> {
+        let opened = Netns::open(pin)?;
+        if opened.is_some() || !pin.exists() {
+            return Ok(opened);
+        }
+        let Some(file) = find_in_other_mounts(pin) else {
+            // Removing the file also unmounts it in mount namespaces that no process is in.
+            return Netns::unpin(pin).map(|()| None);
+        };
+        let netns = Netns {
+            file: Arc::new(file),
+            path: pin.to_owned(),
+        };
+        let pinned = netns.run(|| mount_bind(OWN, pin))?;
+        pinned.map_err(failed("pin network namespace", pin))?;
+        Ok(Some(netns))
+    }
+
     /// Makes a namespace, runs `prepare` in it, and pins it to a file.
     pub fn create<T: Send, E: From<NetnsError> + Send>(
         pin: &Path,
@@ -151,10 +173,7 @@ impl Netns {
 
     /// Whether it is the namespace that this file stands for.
     pub fn is(&self, other: &Path) -> bool {
-        use std::os::unix::fs::MetadataExt;
-        let id = |m: fs::Metadata| (m.dev(), m.ino());
-        let other = fs::metadata(other).map(id);
-        matches!((other, self.file.metadata().map(id)), (Ok(a), Ok(b)) if a == b)
+        is_same_file(fs::metadata(other), self.file.metadata())
     }
 
     /// Runs a closure in the namespace: on the calling thread if it is there, else on one of its own. The error
@@ -213,9 +232,45 @@ impl NetnsSockets {
 
 /// Whether a namespace is mounted on the file.
 fn is_pinned(pin: &Path) -> bool {
+    is_namespace(rustix::fs::statfs(pin))
+}
+
+fn is_namespace(file_system: rustix::io::Result<StatFs>) -> bool {
     /// `NSFS_MAGIC`.
     const NSFS: u64 = 0x6e73_6673;
-    rustix::fs::statfs(pin).is_ok_and(|s| u64::try_from(s.f_type) == Ok(NSFS))
+    file_system.is_ok_and(|found| u64::try_from(found.f_type) == Ok(NSFS))
+}
+
+fn is_same_file(one: io::Result<fs::Metadata>, other: io::Result<fs::Metadata>) -> bool {
+    let id = |metadata: fs::Metadata| (metadata.dev(), metadata.ino());
+    matches!((one.map(id), other.map(id)), (Ok(one), Ok(other)) if one == other)
+}
+
+/// Opens the namespace that is mounted on this very file in the mount namespace of any process.
+fn find_in_other_mounts(pin: &Path) -> Option<File> {
+    let dir = pin.parent()?.canonicalize().ok()?;
+    let below_root = dir.strip_prefix("/").ok()?;
+    let name = pin.file_name()?;
+    let open_in = |process: PathBuf| {
+        let root = File::open(process.join("root")).ok()?;
+        // In a user namespace of their own, users can mount anything on the file.
+        let user_namespace = fs::metadata(process.join("ns/user"));
+        let own = fs::metadata("/proc/self/ns/user");
+        if own.is_ok() && !is_same_file(own, user_namespace) {
+            return None;
+        }
+        let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+        let their_dir = openat(&root, below_root, flags | OFlags::DIRECTORY, Mode::empty());
+        let their_dir = File::from(their_dir.ok()?);
+        // Another daemon or a container may have another directory at this path.
+        if !is_same_file(their_dir.metadata(), fs::metadata(&dir)) {
+            return None;
+        }
+        let file = File::from(openat(&their_dir, name, flags, Mode::empty()).ok()?);
+        is_namespace(rustix::fs::fstatfs(&file)).then_some(file)
+    };
+    let entries = fs::read_dir("/proc").ok()?.flatten();
+    entries.map(|entry| entry.path()).find_map(open_in)
 }
 
 /// Writes a network sysctl of the calling thread's namespace: `ipv4/conf/all/rp_filter`. A sysctl that this

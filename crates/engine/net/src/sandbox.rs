@@ -43,7 +43,7 @@ fn open_sockets() -> Result<(RouteSocket, NftSocket), NetError> {
 impl Sandbox {
     /// Opens the namespace pinned here, or makes it, with its loopback up.
     pub fn open_or_create(pin: &Path) -> Result<Sandbox, NetError> {
-        let (netns, (mut route, mut nft), is_fresh) = match Netns::open(pin)? {
+        let (netns, (mut route, mut nft), is_fresh) = match Netns::recover(pin)? {
             Some(netns) => {
                 let sockets = netns.run(open_sockets)??;
                 (netns, sockets, false)

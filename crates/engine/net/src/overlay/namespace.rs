@@ -43,7 +43,7 @@ impl OverlayNamespace {
             }
             RouteSocket::open().map_err(NetError::netlink("open rtnetlink socket"))
         };
-        let existing = Netns::open(pin)?;
+        let existing = Netns::recover(pin)?;
         let is_fresh = existing.is_none();
         let (netns, mut route) = match existing {
             Some(netns) => {

@@ -88,3 +88,26 @@ fn a_restarted_daemon_takes_its_overlays_over() {
         assert_eq!(tally(4, || ask(&c, "10.0.1.2:80")).len(), 1);
     });
 }
+
+#[test]
+fn a_daemon_in_a_new_mount_namespace_takes_its_namespaces_over() {
+    on_host(|dir| {
+        let mut swarm = Swarm::new(dir, 2);
+        let spec = overlay("n1", "10.0.1.0/24", 4097);
+        swarm.ensure(&spec);
+        swarm.task("n1", "", "a", 0, &["10.0.1.3"]);
+        swarm.task("n1", "", "b", 1, &["10.0.1.4"]);
+        let attach_a = |swarm: &Swarm| swarm.container(0, "a", &[("n1", &["10.0.1.3/24"])]);
+        let (a, mut shim) = in_own_mounts(|| attach_a(&swarm));
+        let b = swarm.container(1, "b", &[("n1", &["10.0.1.4/24"])]);
+        let _b = Server::tcp(&b, "0.0.0.0:80", "b");
+
+        swarm.restart(0, dir);
+        swarm.ensure(&spec);
+        attach_a(&swarm);
+        assert_eq!(swarm.nodes[0].net.warnings(), [].into());
+        shim.wait().unwrap();
+        swarm.apply();
+        assert_eq!(ask(&a, "10.0.1.4:80"), "b 10.0.1.3");
+    });
+}

@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 use std::net::UdpSocket;
 
 use crate::support::{
-    Namespace, Server, ask, ask_in_vain, ask_refused, ask_udp, ask_udp_in_vain, on_host, open_in,
-    refused_udp, shell,
+    Namespace, Server, ask, ask_in_vain, ask_refused, ask_udp, ask_udp_in_vain, in_own_mounts,
+    on_host, open_in, refused_udp, shell,
 };
 use crate::swarm::{Swarm, overlay};
 use skep_net::{SwarmSpec, Warning};

@@ -9,7 +9,7 @@ use std::io::{Read, Write};
 use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::path::Path;
-use std::process::Command;
+use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -56,6 +56,17 @@ pub fn on_host<T: Send>(f: impl FnOnce(&Path) -> T + Send) -> T {
             Err(panic) => std::panic::resume_unwind(panic),
         }
     })
+}
+
+/// Runs a closure in a new mount namespace. The returned process keeps that namespace, as a container's shim does,
+/// until its input is closed.
+pub fn in_own_mounts<T: Send>(f: impl FnOnce() -> T + Send) -> (T, Child) {
+    let run = || {
+        unshare(UnshareFlags::NEWNS).unwrap();
+        let holder = Command::new("cat").stdin(Stdio::piped()).spawn();
+        (f(), holder.unwrap())
+    };
+    std::thread::scope(|scope| scope.spawn(run).join().unwrap())
 }
 
 /// Opens the network of a daemon.

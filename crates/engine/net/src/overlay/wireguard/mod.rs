@@ -135,7 +135,7 @@ impl WireGuard {
         // Earlier versions had the tunnel in the host's namespace.
         remove_device(&interface, &mut host.route)?;
         let sockets = || RouteSocket::open().map_err(NetError::netlink("open rtnetlink socket"));
-        let (netns, mut route) = match Netns::open(&pin)? {
+        let (netns, mut route) = match Netns::recover(&pin)? {
             Some(netns) => {
                 let route = netns.run(sockets)??;
                 (netns, route)
