@@ -47,23 +47,6 @@ pub enum Warning {
     AddressPairsFull { network_id: String },
 }
 
-impl Warning {
-    /// The network that it is about.
-    pub(crate) fn network(&self) -> Option<&str> {
-        match self {
-            Warning::VniTaken { network_id, .. }
-            | Warning::EncryptionUnavailable { network_id, .. }
-            | Warning::AddressPairsFull { network_id }
-            | Warning::IpsecUnavailable { network_id, .. } => Some(network_id),
-            Warning::DataPathPortTaken { .. }
-            | Warning::VxlanUnavailable { .. }
-            | Warning::ForwardDropped { .. }
-            | Warning::UdpFlowsFull { .. }
-            | Warning::IngressPortBusy { .. } => None,
-        }
-    }
-}
-
 impl fmt::Display for Warning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

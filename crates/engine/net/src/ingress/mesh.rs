@@ -107,22 +107,22 @@ impl Ingress {
         Ok(())
     }
 
-    /// Binds the mesh's ports that are free on the host, so that no other process can use them. Returns those that
-    /// others have, unless nothing changed.
-    pub fn reserve_ports(
-        &mut self,
-        host: &HostNamespace,
-    ) -> Result<Option<BTreeSet<MeshPort>>, NetError> {
+    /// Binds the mesh's ports that are free on the host, so that no other process can use them.
+    pub fn reserve_ports(&mut self, host: &HostNamespace) -> Result<(), NetError> {
         let ports: BTreeSet<MeshPort> = self.tables.iter().flat_map(MeshTable::ports).collect();
         let has_all =
             self.reserved.values().all(Option::is_some) && self.reserved.keys().eq(&ports);
-        if has_all {
-            return Ok(None);
+        if !has_all {
+            host.netns.run(|| self.bind(&ports))?;
         }
-        host.netns.run(|| self.bind(&ports))?;
+        Ok(())
+    }
+
+    /// The mesh's ports that other processes have bound.
+    pub fn busy_ports(&self) -> impl Iterator<Item = MeshPort> {
         let reserved = self.reserved.iter();
         let busy = reserved.filter(|(_, sockets)| sockets.is_none());
-        Ok(Some(busy.map(|(port, _)| *port).collect()))
+        busy.map(|(port, _)| *port)
     }
 
     fn bind(&mut self, ports: &BTreeSet<MeshPort>) {

@@ -14,6 +14,7 @@ use tokio::runtime::Handle;
 use super::firewall_watch::FirewallWatch;
 use super::firewalld_watch::FirewalldWatch;
 use super::key_rotation::KeyRotation;
+use super::retry::Retry;
 use super::sweep;
 use crate::bridge::{BridgeSpec, device};
 use crate::config::NetConfig;
@@ -42,6 +43,7 @@ pub(super) struct Inner {
     _firewall_watch: FirewallWatch,
     _firewalld_watch: FirewalldWatch,
     _key_rotation: KeyRotation,
+    retry: Retry,
 }
 
 /// Letters and digits: it becomes part of names in the kernel.
@@ -95,6 +97,7 @@ impl Inner {
             _firewall_watch: FirewallWatch::spawn(inner.clone(), &runtime, watch, own_port, tables),
             _firewalld_watch: FirewalldWatch::spawn(inner.clone(), &runtime),
             _key_rotation: KeyRotation::spawn(inner.clone(), &runtime),
+            retry: Retry::spawn(inner.clone(), &runtime),
         }))
     }
 
@@ -111,6 +114,9 @@ impl Inner {
     ) -> Result<T, NetError> {
         let mut state = self.state();
         let result = operation(&mut state);
+        if state.swarm.needs_retry() {
+            self.retry.start();
+        }
         let stale = std::mem::take(&mut state.host.stale);
         drop(state);
         let deleted = delete_all(stale);
@@ -271,6 +277,15 @@ impl Inner {
         if let Err(error) = self.change(|state| state.restore_rules(lost)) {
             tracing::error!(%error, "firewall rules that another program removed could not be restored: containers may be unreachable");
         }
+    }
+
+    /// Tries again what could not be set up. Returns whether all is set up now.
+    pub fn retry(&self) -> bool {
+        // The first failure has been reported.
+        if let Err(error) = self.change(State::retry) {
+            tracing::debug!(%error, "setting up a network failed again");
+        }
+        !self.state().swarm.needs_retry()
     }
 
     pub fn sweep(&self) -> Result<(), NetError> {

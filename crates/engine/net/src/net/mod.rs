@@ -4,6 +4,7 @@ mod firewall_watch;
 mod firewalld_watch;
 mod inner;
 mod key_rotation;
+mod retry;
 mod sweep;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -41,7 +41,8 @@ impl State {
 
     /// The current warnings about degraded features.
     pub fn warnings(&mut self) -> BTreeSet<Warning> {
-        let mut warnings = &self.local.warnings | &self.swarm.warnings;
+        let mut warnings = self.local.warnings.clone();
+        warnings.extend(self.swarm.warnings());
         for (id, sandbox) in &mut self.containers.sandboxes {
             if sandbox.mesh.has_overflowed(&mut sandbox.nft) {
                 let container_id = id.clone();

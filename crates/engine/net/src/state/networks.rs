@@ -81,6 +81,12 @@ impl State {
 
     /// Puts this node on the ingress network and serves published ports on it. A changed address is a move.
     pub fn ensure_ingress(&mut self, spec: &IngressSpec) -> Result<(), NetError> {
+        let joined = self.join_ingress(spec);
+        self.swarm.failed_ingress = joined.is_err().then(|| spec.clone());
+        joined
+    }
+
+    fn join_ingress(&mut self, spec: &IngressSpec) -> Result<(), NetError> {
         let spec = &IngressSpec {
             network_id: spec.network_id.clone(),
             node_addresses: self.host.usable(&spec.node_addresses),
@@ -103,8 +109,20 @@ impl State {
         self.sync().network(&spec.network_id)
     }
 
+    /// Tries again what could not be set up.
+    pub fn retry(&mut self) -> Result<(), NetError> {
+        let failed_ingress = self.swarm.failed_ingress.clone();
+        let joined = failed_ingress.map_or(Ok(()), |spec| self.ensure_ingress(&spec));
+        let ids: Vec<String> = self.swarm.incomplete.keys().cloned().collect();
+        let connected = NetError::collect(ids.iter().map(|id| self.sync().peers(id, None)));
+        let ingress = self.swarm.ingress.as_mut();
+        let reserved = ingress.map_or(Ok(()), |ingress| ingress.reserve_ports(&self.host));
+        NetError::collect([joined, connected, reserved])
+    }
+
     /// Takes this node off the ingress network.
     pub fn remove_ingress(&mut self) -> Result<(), NetError> {
+        self.swarm.failed_ingress = None;
         let Some(ingress) = &self.swarm.ingress else {
             return Ok(());
         };

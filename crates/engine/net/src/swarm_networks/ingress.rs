@@ -11,7 +11,6 @@ use crate::endpoint_table::NetworkTable;
 use crate::error::NetError;
 use crate::host_namespace::HostNamespace;
 use crate::ingress::{ForwardedPorts, Ingress, IngressSpec, ensure_interface, ingress_ports};
-use crate::warning::Warning;
 
 impl SwarmNetworks {
     /// Puts this node on the ingress network. `rules` says whether there are to be firewall rules, for IPv4 and
@@ -34,8 +33,6 @@ impl SwarmNetworks {
 
     /// Takes this node off the ingress network. Its namespace may be without use then.
     pub fn remove_ingress(&mut self, host: &mut HostNamespace) -> Result<(), NetError> {
-        self.warnings
-            .retain(|w| !matches!(w, Warning::IngressPortBusy { .. }));
         self.ingress
             .take()
             .map_or(Ok(()), |ingress| ingress.close(host))
@@ -63,14 +60,7 @@ impl SwarmNetworks {
             return Ok(());
         };
         ingress.apply(host, table, services)?;
-        if let Some(busy) = ingress.reserve_ports(host)? {
-            self.warnings
-                .retain(|w| !matches!(w, Warning::IngressPortBusy { .. }));
-            let ports = busy.iter().map(ToString::to_string);
-            self.warnings
-                .extend(ports.map(|port| Warning::IngressPortBusy { port }));
-        }
-        Ok(())
+        ingress.reserve_ports(host)
     }
 
     /// Writes the mesh's tables again if they are among those that are gone. Returns whether they are.

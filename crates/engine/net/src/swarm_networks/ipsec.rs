@@ -124,7 +124,7 @@ impl SwarmNetworks {
                 network_id: network_id.to_owned(),
                 reason: reason.to_owned(),
             });
-            self.warnings.extend(warning);
+            self.warn(network_id, warning);
             // Until the keys arrive, the state of the daemon's earlier run stays in use, including its rules.
             return match self.ipsec_keys.is_empty() {
                 true => Ok(()),
@@ -143,8 +143,9 @@ impl SwarmNetworks {
             return Ok(());
         };
         let warning = namespace.connect(Way::Ipsec, network_id, &tunnel, &mut host.route)?;
-        self.warnings.extend(warning);
-        namespace.set_peers(Way::Ipsec, &peers)
+        let synced = namespace.set_peers(Way::Ipsec, &peers);
+        self.warn(network_id, warning);
+        synced
     }
 
     /// Why this node cannot use IPsec, if so.

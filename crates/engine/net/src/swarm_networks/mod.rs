@@ -18,7 +18,7 @@ use self::ipsec::KernelIpsec;
 use crate::endpoint_table::{NetworkTable, TableChange};
 use crate::error::NetError;
 use crate::host_namespace::HostNamespace;
-use crate::ingress::Ingress;
+use crate::ingress::{Ingress, IngressSpec};
 use crate::overlay::wireguard::{NodeKey, WireGuard, tunnel};
 use crate::overlay::{
     ETHERNET_MTU, IpsecKey, Journal, MIN_IPV6_MTU, Mtu, Overlay, SwarmSpec, Tunnel, find_data_path,
@@ -36,7 +36,10 @@ pub(crate) struct SwarmNetworks {
     /// Endpoint tables by network; they may come before their networks.
     pub tables: BTreeMap<String, NetworkTable>,
     pub ingress: Option<Ingress>,
-    pub warnings: BTreeSet<Warning>,
+    /// The networks that are not set up completely, with their warnings. They are tried again.
+    pub incomplete: BTreeMap<String, BTreeSet<Warning>>,
+    /// The node's place on the ingress network, if setting it up failed. It is tried again too.
+    pub failed_ingress: Option<IngressSpec>,
     /// The last messages of the managers, on disk.
     journal: Journal,
     /// Whether the managers have sent a message since the daemon started.
@@ -70,7 +73,8 @@ impl SwarmNetworks {
             foreign: BTreeSet::new(),
             tables: tables_of(&messages),
             ingress: None,
-            warnings: BTreeSet::new(),
+            incomplete: BTreeMap::new(),
+            failed_ingress: None,
             journal,
             has_current_tables: false,
             underlay_mtu: ETHERNET_MTU,
@@ -239,9 +243,27 @@ impl SwarmNetworks {
         }
     }
 
-    fn clear_warnings(&mut self, network_id: &str) {
-        self.warnings
-            .retain(|warning| warning.network() != Some(network_id));
+    pub fn warnings(&self) -> impl Iterator<Item = Warning> {
+        let busy = self.ingress.iter().flat_map(Ingress::busy_ports);
+        let busy = busy.map(|port| Warning::IngressPortBusy {
+            port: port.to_string(),
+        });
+        self.incomplete.values().flatten().cloned().chain(busy)
+    }
+
+    /// Whether something could not be set up.
+    pub fn needs_retry(&self) -> bool {
+        !self.incomplete.is_empty()
+            || self.failed_ingress.is_some()
+            || self.warnings().next().is_some()
+    }
+
+    /// Records a warning until the network is synced again or closed.
+    fn warn(&mut self, network_id: &str, warning: Option<Warning>) {
+        if let Some(warning) = warning {
+            let warnings = self.incomplete.entry(network_id.to_owned()).or_default();
+            warnings.insert(warning);
+        }
     }
 }
 

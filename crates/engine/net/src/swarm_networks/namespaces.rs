@@ -68,7 +68,7 @@ impl SwarmNetworks {
         host: &mut HostNamespace,
         network_id: &str,
     ) -> Result<(), NetError> {
-        self.clear_warnings(network_id);
+        self.incomplete.remove(network_id);
         let overlay = self.overlays.get_mut(network_id);
         let namespace = overlay.and_then(|overlay| overlay.namespace.take());
         let closed = namespace.map_or(Ok(()), OverlayNamespace::close);

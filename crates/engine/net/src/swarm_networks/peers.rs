@@ -24,15 +24,19 @@ impl SwarmNetworks {
             return Ok(());
         };
         let is_encrypted = overlay.spec.encrypted;
-        self.clear_warnings(network_id);
+        self.incomplete.remove(network_id);
         let others = match is_encrypted {
             true => self.sync_ipsec(host, &node, network_id, local),
             false => Ok(()),
         };
-        NetError::collect([
+        let synced = NetError::collect([
             self.sync_main(host, &node, network_id, local, is_encrypted),
             others,
-        ])
+        ]);
+        if synced.is_err() {
+            self.incomplete.entry(network_id.to_owned()).or_default();
+        }
+        synced
     }
 
     /// The same for nodes that are reached directly or, on an encrypted network, by WireGuard.
@@ -51,7 +55,7 @@ impl SwarmNetworks {
         };
         if let Some(nodes) = &nodes {
             let missing = self.missing_key(network_id, &node.node_id, nodes);
-            self.warnings.extend(missing);
+            self.warn(network_id, missing);
         }
         let tunnel = self.tunnel_of(network_id)?;
         let overlay = self.overlays.get_mut(network_id);
@@ -64,24 +68,16 @@ impl SwarmNetworks {
             _ => &mut host.route,
         };
         let warning = namespace.connect(Way::Main, network_id, &tunnel, underlay)?;
-        if warning.is_none() {
-            self.warnings.retain(|w| {
-                !matches!(
-                    w,
-                    Warning::DataPathPortTaken { .. } | Warning::VxlanUnavailable { .. }
-                )
-            });
-        }
-        self.warnings.extend(warning);
         // After a restart, before the managers have sent the table, the peers in the kernel remain.
-        let Some(table) = self.tables.get(network_id) else {
-            return Ok(());
-        };
+        let table = self.tables.get(network_id);
         let outer_address = |id: &str, data_path_addr| match &nodes {
             Some(nodes) => nodes.get(id).map(|node| node.address.into()),
             None => Some(data_path_addr),
         };
-        namespace.set_peers(Way::Main, &table.peers(&node.node_id, local, outer_address))
+        let peers = table.map(|table| table.peers(&node.node_id, local, outer_address));
+        let synced = peers.map_or(Ok(()), |peers| namespace.set_peers(Way::Main, &peers));
+        self.warn(network_id, warning);
+        synced
     }
 
     /// The same if only these addresses may have moved, appeared or disappeared. The cost depends on them, not
@@ -107,10 +103,11 @@ impl SwarmNetworks {
 
     /// Limits an encrypted network without a tunnel to this host.
     fn cut(&mut self, network_id: &str, reason: &NetError) -> Result<(), NetError> {
-        self.warnings.insert(Warning::EncryptionUnavailable {
+        let warning = Warning::EncryptionUnavailable {
             network_id: network_id.to_owned(),
             reason: reason.to_string(),
-        });
+        };
+        self.warn(network_id, Some(warning));
         let overlay = self.overlays.get_mut(network_id);
         match overlay.and_then(|overlay| overlay.namespace.as_mut()) {
             Some(namespace) => namespace.cut(Way::Main),

@@ -121,7 +121,11 @@ impl TableSync<'_> {
     }
 
     /// Brings the entries for endpoints on other nodes to the table, or to what it now says of these addresses.
-    fn peers(&mut self, network_id: &str, at: Option<&BTreeSet<IpAddr>>) -> Result<(), NetError> {
+    pub fn peers(
+        &mut self,
+        network_id: &str,
+        at: Option<&BTreeSet<IpAddr>>,
+    ) -> Result<(), NetError> {
         let of_host = self.swarm.host_addresses_on(network_id).to_vec();
         let local = |ip| {
             let of_container = self.containers.endpoint_at(network_id, ip);

@@ -100,10 +100,11 @@ fn leaving_the_swarm_leaves_nothing() {
 }
 
 #[test]
-fn a_busy_port_of_the_host_is_reported() {
+fn a_busy_port_of_the_host_is_reported_until_it_is_free() {
     on_host(|dir| {
         let mut m = mesh(dir);
-        let _busy = Server::tcp(&m.swarm.nodes[0].host, "0.0.0.0:9090", "host");
+        let host = &m.swarm.nodes[0].host;
+        let listener = host.run(|| TcpListener::bind("0.0.0.0:9090").unwrap());
         let web = m.swarm.service("ing", "web", &["10.0.0.5"]);
         web.ports = vec![port(Protocol::Tcp, 9090, 80)];
         m.swarm.apply();
@@ -112,6 +113,28 @@ fn a_busy_port_of_the_host_is_reported() {
         };
         assert_eq!(m.swarm.nodes[0].net.warnings(), [busy].into());
         assert_eq!(m.swarm.nodes[1].net.warnings(), [].into());
+        drop(listener);
+        let warnings = || m.swarm.nodes[0].net.warnings();
+        assert_eq!(soon(&[].into(), warnings), [].into());
+    });
+}
+
+#[test]
+fn a_node_that_failed_to_join_the_ingress_network_tries_again() {
+    on_host(|dir| {
+        let swarm = Swarm::new(dir, 1);
+        swarm.ensure(&ingress_network());
+        let node = &swarm.nodes[0];
+        let pin = node.net.netns_path("ov-ing");
+        std::fs::create_dir(&pin).unwrap();
+        let spec = IngressSpec {
+            network_id: "ing".into(),
+            node_addresses: vec!["10.0.0.2/24".parse().unwrap()],
+        };
+        node.net.ensure_ingress(&spec).unwrap_err();
+        std::fs::remove_dir(&pin).unwrap();
+        let has_joined = || node.host.run(|| shell("ip link")).contains("ing-h1");
+        assert!(soon(&true, has_joined));
     });
 }
 

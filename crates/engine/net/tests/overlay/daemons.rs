@@ -19,8 +19,42 @@ fn a_taken_data_path_port_costs_cross_host_traffic_only() {
             [Warning::DataPathPortTaken { port: 4789 }].into()
         );
         drop(taken);
-        swarm.container(0, "c", &[("n1", &["10.0.1.5/24"])]);
-        assert_eq!(net.warnings(), [].into());
+        assert_eq!(soon(&[].into(), || net.warnings()), [].into());
+    });
+}
+
+#[test]
+fn a_warning_ends_with_its_network() {
+    on_host(|dir| {
+        let swarm = Swarm::new(dir, 1);
+        let node = &swarm.nodes[0];
+        let _taken = node.host.run(|| UdpSocket::bind("0.0.0.0:4789").unwrap());
+        swarm.ensure(&overlay("n1", "10.0.1.0/24", 4097));
+        swarm.container(0, "a", &[("n1", &["10.0.1.3/24"])]);
+        assert_eq!(node.net.warnings().len(), 1);
+        node.net.remove_netns("a").unwrap();
+        assert_eq!(node.net.warnings(), [].into());
+    });
+}
+
+#[test]
+fn a_network_reaches_other_hosts_once_its_vxlan_id_is_free() {
+    on_host(|dir| {
+        let mut swarm = Swarm::new(dir, 2);
+        let host = &swarm.nodes[0].host;
+        host.run(|| shell("ip link add other type vxlan id 4097 dstport 4789 noudpcsum"));
+        swarm.ensure(&overlay("n1", "10.0.1.0/24", 4097));
+        swarm.task("n1", "", "a", 0, &["10.0.1.3"]);
+        swarm.task("n1", "", "b", 1, &["10.0.1.4"]);
+        let a = swarm.container(0, "a", &[("n1", &["10.0.1.3/24"])]);
+        let b = swarm.container(1, "b", &[("n1", &["10.0.1.4/24"])]);
+        let _b = Server::tcp(&b, "0.0.0.0:80", "b");
+        swarm.apply();
+        let node = &swarm.nodes[0];
+        assert_eq!(node.net.warnings().len(), 1);
+        node.host.run(|| shell("ip link del other"));
+        assert_eq!(soon(&[].into(), || node.net.warnings()), [].into());
+        assert_eq!(ask(&a, "10.0.1.4:80"), "b 10.0.1.3");
     });
 }
 

@@ -10,7 +10,7 @@ use std::net::UdpSocket;
 
 use crate::support::{
     Namespace, Server, ask, ask_in_vain, ask_refused, ask_udp, ask_udp_in_vain, in_own_mounts,
-    on_host, open_in, refused_udp, shell,
+    on_host, open_in, refused_udp, shell, soon,
 };
 use crate::swarm::{Swarm, overlay};
 use skep_net::{SwarmSpec, Warning};
