@@ -286,6 +286,10 @@ fn translated(lab: &Lab) {
             }
         });
     }
+    // The first node's packets do not come from the address that it advertises.
+    let rules = second.inside("nft").arg("list ruleset").output().unwrap();
+    let rules = String::from_utf8_lossy(&rules.stdout);
+    assert!(rules.contains("@sources accept"), "{rules}");
     let right = "ok: no interface has this node's address 198.51.100.1: it is translated (NAT), and packets arrive";
     assert_eq!(foreign(first), [right]);
     nft(first, &["insert rule inet guard in tcp dport 7946 accept"]);

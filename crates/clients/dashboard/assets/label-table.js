@@ -103,6 +103,7 @@ export const OPERATIONS_LABEL = "skep.operations";
 export const CAPABILITIES_LABEL = "skep.capabilities";
 export const COPIES_OBSTACLE_LABEL = "skep.copies.obstacle";
 export const DATA_PATH_ADDR_LABEL = "skep.data-path-addr";
+export const SOURCE_ADDRS_LABEL = "skep.source-addrs";
 export const WIREGUARD_KEY_LABEL = "skep.wireguard-key";
 export const SUBNETS_LABEL = "skep.subnets";
 export const ADDED_SUBNETS_LABEL = "skep.added-subnets";

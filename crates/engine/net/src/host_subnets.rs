@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::net::IpAddr;
 
 use skep_netlink::route::RouteSocket;
 use skep_netlink::{Cidr, NetlinkError};
@@ -21,9 +22,7 @@ pub struct UsedSubnets {
 /// The IPv4 subnets of the calling thread's network, without those of containers.
 pub fn outer_subnets() -> Result<UsedSubnets, NetlinkError> {
     let mut route = RouteSocket::open()?;
-    let links = route.links()?;
-    let own = links.iter().filter(|link| is_of_a_daemon(&link.alias));
-    let own: BTreeSet<u32> = own.map(|link| link.index).collect();
+    let own = container_interfaces(&mut route)?;
     let mut used = used_subnets(&mut route, |index| !own.contains(&index))?;
     for list in [&mut used.near, &mut used.far] {
         list.retain(|subnet| subnet.is_ipv4() && !subnet.addr.is_loopback());
@@ -31,6 +30,27 @@ pub fn outer_subnets() -> Result<UsedSubnets, NetlinkError> {
         list.dedup();
     }
     Ok(used)
+}
+
+/// The addresses that a node's VXLAN packets can come from, in the calling thread's network. If a router translates
+/// the data path address, nodes on this side of the router see the address of any interface instead.
+pub fn source_addresses(data_path: IpAddr) -> Result<BTreeSet<IpAddr>, NetlinkError> {
+    let mut route = RouteSocket::open()?;
+    let addresses = route.addresses()?;
+    let mut sources = BTreeSet::from([data_path]);
+    if addresses.iter().all(|found| found.cidr.addr != data_path) {
+        let own = container_interfaces(&mut route)?;
+        let outer = addresses.iter().filter(|found| !own.contains(&found.index));
+        let outer = outer.map(|found| found.cidr.addr);
+        sources.extend(outer.filter(|ip| ip.is_ipv4() == data_path.is_ipv4() && !ip.is_loopback()));
+    }
+    Ok(sources)
+}
+
+fn container_interfaces(route: &mut RouteSocket) -> Result<BTreeSet<u32>, NetlinkError> {
+    let links = route.links()?;
+    let own = links.iter().filter(|link| is_of_a_daemon(&link.alias));
+    Ok(own.map(|link| link.index).collect())
 }
 
 /// From the addresses and routes of the interfaces that count.

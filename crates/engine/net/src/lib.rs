@@ -49,7 +49,7 @@ pub use dns::{DnsSpec, NameServer, ResolvConf};
 pub use endpoint::{Endpoint, EndpointSpec};
 pub use error::NetError;
 pub use firewall::refusing_chain;
-pub use host_subnets::{UsedSubnets, outer_subnets};
+pub use host_subnets::{UsedSubnets, outer_subnets, source_addresses};
 pub use ingress::{IngressSpec, PROXY_UID};
 pub use macvlan::{IpvlanFlag, IpvlanMode, MacvlanMode, MacvlanSpec, ParentedLink};
 pub use net::Net;

@@ -78,6 +78,7 @@ async fn stream(
                 backoff.reset();
                 let mut names = worker.shared().names.lock().await;
                 names.complete(&mut message);
+                worker.shared().dockerd_sources.lock().complete(&mut message);
                 worker.shared().excluded.lock().clear();
                 let applied = worker.executor().apply_endpoints(&message).await;
                 if let Err(error) = applied {

@@ -16,6 +16,7 @@ mod connection_thread;
 mod container_names;
 mod dependencies;
 pub mod disk;
+mod dockerd_sources;
 mod drain;
 mod endpoints;
 pub mod engine;

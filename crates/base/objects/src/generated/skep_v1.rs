@@ -90,6 +90,9 @@ pub struct NodeEndpoint {
     /// The node runs dockerd: what it forwards arrives at published ports.
     #[prost(bool, tag = "5")]
     pub is_dockerd: bool,
+    /// The addresses that the node's VXLAN packets can come from. Empty if the node or the manager runs an earlier release.
+    #[prost(string, repeated, tag = "6")]
+    pub source_addrs: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// A change of one network's table, or the whole of it.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -244,6 +244,8 @@ table! {
             "Why the node cannot store replicated volumes";
         DATA_PATH_LABEL = "skep.data-path-addr", [Engine], any, "", "",
             "The node's address for overlay networks, if it is not its advertised one";
+        SOURCE_ADDRS_LABEL = "skep.source-addrs", [Engine], any, "", "",
+            "The addresses that the node sends overlay packets from, separated by commas";
         WIREGUARD_LABEL = "skep.wireguard-key", [Engine], any, "", "",
             "The node's WireGuard public key, in base64";
         SUBNETS_LABEL = "skep.subnets", [Engine], any, "", "",

@@ -4,6 +4,7 @@
 mod backends;
 mod locations;
 mod peers;
+mod sources;
 #[cfg(test)]
 mod tests;
 
@@ -15,6 +16,7 @@ use skep_objects::skep_v1::{NetworkEndpoints, NodeEndpoint, ServiceEndpoint, Tas
 
 pub(crate) use self::backends::BalancedService;
 pub(crate) use self::peers::{AddressLocations, PeerChange, Peers};
+use self::sources::Sources;
 
 /// The endpoint table of one network.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -29,6 +31,7 @@ pub(crate) struct NetworkTable {
     dockerds: BTreeSet<String>,
     /// The IPv4 subnets, if the network has grown.
     subnets: BTreeSet<Cidr>,
+    sources: Sources,
 }
 
 /// The parts of a table that a message changed.
@@ -47,6 +50,8 @@ pub(crate) struct TableChange {
     pub dockerds: bool,
     /// Whether a subnet was added.
     pub subnets: bool,
+    /// Addresses of nodes that were added or removed.
+    pub sources: BTreeSet<IpAddr>,
 }
 
 /// Whether an address belongs to an endpoint on this node.
@@ -138,6 +143,7 @@ impl NetworkTable {
             changed.addresses.insert(ip);
         }
         changed.dockerds |= node.is_dockerd && self.dockerds.insert(node.node_id.clone());
+        self.sources.add_node(node, &mut changed.sources);
         self.nodes.insert(node.node_id.clone(), node.clone());
         changed.nodes = true;
     }
@@ -147,6 +153,7 @@ impl NetworkTable {
             return;
         };
         changed.dockerds |= self.dockerds.remove(id);
+        self.sources.remove_node(&node, &mut changed.sources);
         for ip in parse_ips(&node.addresses) {
             changed.addresses.insert(ip);
             if self
@@ -214,7 +221,11 @@ impl NetworkTable {
         for ip in parse_ips(&task.addresses) {
             self.task_by_address.insert(ip, id.clone());
         }
-        self.tasks.insert(id.clone(), task.clone());
+        // A task may come before the entry of its node.
+        self.sources.add(&task.node_addr, &mut changed.sources);
+        if let Some(old) = self.tasks.insert(id.clone(), task.clone()) {
+            self.sources.remove(&old.node_addr, &mut changed.sources);
+        }
     }
 
     fn remove_task(&mut self, id: &str, changed: &mut TableChange) {
@@ -238,6 +249,7 @@ impl NetworkTable {
                 self.task_by_address.remove(&ip);
             }
         }
+        self.sources.remove(&task.node_addr, &mut changed.sources);
         changed.services.insert(task.service_id);
     }
 
@@ -264,6 +276,10 @@ impl NetworkTable {
 
     pub fn subnets(&self) -> &BTreeSet<Cidr> {
         &self.subnets
+    }
+
+    pub fn sources(&self) -> &Sources {
+        &self.sources
     }
 
     pub fn service(&self, id: &str) -> Option<&ServiceEndpoint> {

@@ -130,7 +130,11 @@ fn a_message_changes_what_it_names_and_no_more() {
     let rotation = tell(task("a", "n", "10.0.1.3", false));
     assert_eq!(rotation, changed(&["web"], &["a"], &[]));
     let place = tell(task("a", "nn", "10.0.1.3", false));
-    assert_eq!(place, changed(&["web"], &["a"], &["10.0.1.3"]));
+    let moved = TableChange {
+        sources: [ip("192.0.2.1"), ip("192.0.2.2")].into(),
+        ..changed(&["web"], &["a"], &["10.0.1.3"])
+    };
+    assert_eq!(place, moved);
     assert_eq!(t.task_at(ip("10.0.1.3")).unwrap().task_id, "a");
     let gone = t.clear();
     assert_eq!(gone.named_services, ["web".to_owned()].into());

@@ -76,7 +76,7 @@ impl Inner {
         let local = LocalNetworks::open(config, &mut host, &runtime)?;
         let tables = local.rules.table(true).name.clone();
         let forwarder = Forwarder::new(netns.clone(), config.upstream_dns.clone());
-        let swarm = SwarmNetworks::open(&config.exec_root, &pins, &runtime)?;
+        let swarm = SwarmNetworks::open(config, &mut host, &pins, &runtime)?;
         let state = State {
             host,
             containers: Containers::default(),

@@ -23,6 +23,7 @@ pub(super) fn sweep(
         sweep_mesh(state),
         state.swarm.sweep_wireguard(&mut state.host),
         state.swarm.sweep_ipsec(&mut state.host),
+        state.swarm.sweep_filter(&mut state.host),
     ])
 }
 

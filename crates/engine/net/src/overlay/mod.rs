@@ -8,6 +8,7 @@ mod segment;
 mod segments;
 mod spec;
 mod tunnel;
+mod vxlan_filter;
 pub(crate) mod wireguard;
 
 pub use data_path::source_towards;
@@ -18,6 +19,7 @@ pub(crate) use namespace::OverlayNamespace;
 pub(crate) use segments::Way;
 pub use spec::{OverlaySpec, OverlaySubnet, SwarmSpec};
 pub(crate) use tunnel::{MIN_IPV6_MTU, Mtu, Tunnel};
+pub(crate) use vxlan_filter::{FilteredPackets, InheritedFilter, VxlanFilter};
 
 /// An overlay network that the managers described.
 #[derive(Debug)]

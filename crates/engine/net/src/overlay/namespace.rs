@@ -148,6 +148,11 @@ impl OverlayNamespace {
         }
     }
 
+    /// The VNIs of the main path's devices. Another daemon may have those that are missing.
+    pub fn connected_vnis(&self) -> impl Iterator<Item = u32> {
+        self.main.connected_vnis()
+    }
+
     /// Whether all devices of the main path exist and their entries are known.
     pub fn is_settled(&self) -> bool {
         self.main.is_settled()

@@ -118,6 +118,10 @@ impl Segment {
         Ok(())
     }
 
+    pub fn is_connected(&self) -> bool {
+        self.vxlan.is_some()
+    }
+
     /// Whether the device exists and its entries are known.
     pub fn is_settled(&self) -> bool {
         self.vxlan.is_some() && self.known.is_some()

@@ -120,6 +120,12 @@ impl Segments {
         NetError::collect(segments.map(|segment| segment.disconnect(route)))
     }
 
+    /// The VNIs of the devices that exist.
+    pub fn connected_vnis(&self) -> impl Iterator<Item = u32> {
+        let connected = self.list.iter().filter(|segment| segment.is_connected());
+        connected.map(|segment| segment.vni)
+    }
+
     /// Whether all devices exist and their entries are known.
     pub fn is_settled(&self) -> bool {
         !self.is_incomplete && self.list.iter().all(Segment::is_settled)

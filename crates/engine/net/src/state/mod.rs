@@ -216,7 +216,7 @@ impl State {
         let is_host = self.local.rules.written().iter().any(|t| gone.contains(t));
         // Without these, packets of encrypted networks leave as they are.
         let ipsec = self.swarm.restore_ipsec(&mut self.host, &gone);
-        let mut results = Vec::new();
+        let mut results = vec![self.swarm.restore_filter(&mut self.host, &gone)];
         // Before the ports are published again: nothing is to be reachable that other firewalls block.
         if is_host || lost.passage || lost.is_unknown {
             results.push(self.local.pass_other_firewalls(&mut self.host, false));
@@ -238,6 +238,7 @@ impl State {
         let ingress = self.swarm.ingress.iter();
         tables.extend(ingress.flat_map(|ingress| ingress.written_tables()));
         tables.extend(self.swarm.ipsec_table(&self.host));
+        tables.extend(self.swarm.filter_table());
         for family in [Family::Ip, Family::Ip6] {
             let found = self.host.nft.tables(family);
             let found = found.map_err(NetError::netlink("look for firewall tables"))?;

@@ -76,7 +76,7 @@ impl State {
         let ids: Vec<String> = self.swarm.overlays.keys().cloned().collect();
         let removed = NetError::collect(ids.iter().map(|id| self.remove_overlay(id)));
         self.swarm.forget_tables();
-        removed
+        NetError::collect([removed, self.swarm.sweep_filter(&mut self.host)])
     }
 
     /// Puts this node on the ingress network and serves published ports on it. A changed address is a move.

@@ -1,6 +1,7 @@
 //! The networks that this node shares with others: the managers' endpoint tables, and what of them is in the
 //! kernel.
 
+mod filter;
 mod ingress;
 mod ipsec;
 mod namespaces;
@@ -9,20 +10,22 @@ mod services;
 mod wireguard;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use skep_objects::skep_v1::{EndpointsMessage, NetworkEndpoints};
 use tokio::runtime::Handle;
 
 use self::ipsec::KernelIpsec;
+use crate::config::NetConfig;
 use crate::endpoint_table::{NetworkTable, TableChange};
 use crate::error::NetError;
 use crate::host_namespace::HostNamespace;
 use crate::ingress::{Ingress, IngressSpec};
 use crate::overlay::wireguard::{NodeKey, WireGuard, tunnel};
 use crate::overlay::{
-    ETHERNET_MTU, IpsecKey, Journal, MIN_IPV6_MTU, Mtu, Overlay, SwarmSpec, Tunnel, find_data_path,
-    raise_neighbour_limits,
+    ETHERNET_MTU, InheritedFilter, IpsecKey, Journal, MIN_IPV6_MTU, Mtu, Overlay, SwarmSpec,
+    Tunnel, VxlanFilter, find_data_path, raise_neighbour_limits,
 };
 use crate::warning::Warning;
 
@@ -46,6 +49,15 @@ pub(crate) struct SwarmNetworks {
     pub has_current_tables: bool,
     /// MTU beneath overlay networks.
     underlay_mtu: u32,
+    /// Whether firewall rules are written, for IPv4 and for IPv6.
+    has_rules: [bool; 2],
+    filter: VxlanFilter,
+    /// It stays in the filter until the sweep, because this daemon learns of its networks and nodes one by one.
+    inherited: InheritedFilter,
+    /// The routers that the filter accepts beside the nodes.
+    routers: BTreeSet<IpAddr>,
+    /// Addresses of nodes that came or went since the filter was synced.
+    changed_sources: BTreeSet<IpAddr>,
     wireguard: Option<WireGuard>,
     ipsec: KernelIpsec,
     ipsec_keys: BTreeSet<IpsecKey>,
@@ -59,14 +71,17 @@ pub(crate) struct SwarmNetworks {
 }
 
 impl SwarmNetworks {
-    /// Reads what an earlier run of the daemon left in this folder.
+    /// Reads what an earlier run of the daemon left.
     pub fn open(
-        exec_root: &Path,
+        config: &NetConfig,
+        host: &mut HostNamespace,
         pins: &Path,
         runtime: &Handle,
     ) -> Result<SwarmNetworks, NetError> {
-        let (journal, messages) = Journal::open(exec_root);
-        let key_path = exec_root.join("wireguard.key");
+        let (journal, messages) = Journal::open(&config.exec_root);
+        let failed = NetError::netlink("read the filter of VXLAN packets");
+        let (filter, inherited) = VxlanFilter::open(host).map_err(failed)?;
+        let key_path = config.exec_root.join("wireguard.key");
         Ok(SwarmNetworks {
             spec: None,
             overlays: BTreeMap::new(),
@@ -78,6 +93,11 @@ impl SwarmNetworks {
             journal,
             has_current_tables: false,
             underlay_mtu: ETHERNET_MTU,
+            has_rules: config.rules,
+            filter,
+            inherited,
+            routers: BTreeSet::new(),
+            changed_sources: BTreeSet::new(),
             wireguard: None,
             ipsec: KernelIpsec::default(),
             ipsec_keys: BTreeSet::new(),
@@ -101,6 +121,8 @@ impl SwarmNetworks {
             return Ok(false);
         }
         self.spec = spec;
+        // The node may be behind NAT now.
+        self.filter.written = None;
         raise_neighbour_limits(Path::new("/proc/sys/net"));
         let namespaces = self.overlays.values_mut();
         for namespace in namespaces.filter_map(|overlay| overlay.namespace.as_mut()) {
@@ -213,6 +235,7 @@ impl SwarmNetworks {
         } else {
             table.merge(message)
         };
+        self.changed_sources.extend(&changed.sources);
         (!is_new).then_some(changed)
     }
 

@@ -77,7 +77,13 @@ impl SwarmNetworks {
             Ok(()) => self.follow_ipsec_need(host),
             Err(_) => Ok(()),
         };
-        NetError::collect([closed, self.close_wireguard_if_unused(host), guarded])
+        let filtered = self.sync_filter(host);
+        NetError::collect([
+            closed,
+            self.close_wireguard_if_unused(host),
+            guarded,
+            filtered,
+        ])
     }
 
     /// Connects a container to a network.

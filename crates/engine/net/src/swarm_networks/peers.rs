@@ -24,6 +24,10 @@ impl SwarmNetworks {
             return Ok(());
         };
         let is_encrypted = overlay.spec.encrypted;
+        // From now on the network's devices decide whether its packets are filtered.
+        for subnet in &overlay.spec.subnets {
+            self.inherited.vnis.remove(&subnet.vni);
+        }
         self.incomplete.remove(network_id);
         let others = match is_encrypted {
             true => self.sync_ipsec(host, &node, network_id, local),
@@ -32,6 +36,7 @@ impl SwarmNetworks {
         let synced = NetError::collect([
             self.sync_main(host, &node, network_id, local, is_encrypted),
             others,
+            self.sync_filter(host),
         ]);
         if synced.is_err() {
             self.incomplete.entry(network_id.to_owned()).or_default();

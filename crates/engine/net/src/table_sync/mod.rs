@@ -32,7 +32,10 @@ impl TableSync<'_> {
     pub fn apply(&mut self, message: &NetworkEndpoints) -> Result<(), NetError> {
         let start = Instant::now();
         let id = &message.network_id;
-        let synced = match self.swarm.merge(self.host, message) {
+        let changed = self.swarm.merge(self.host, message);
+        // First, so that a new node's answers are accepted as soon as packets go there.
+        let filtered = self.swarm.sync_filter(self.host);
+        let synced = match changed {
             // The kernel may have refused an earlier change. Names always follow the table.
             Some(changed) if message.complete => self.whole_kernel_state(id, &changed),
             Some(changed) => self.change(id, &changed),
@@ -42,7 +45,7 @@ impl TableSync<'_> {
             self.swarm.drop_empty_table(id);
         }
         tracing::debug!(network.id = %id, duration = ?start.elapsed(), "endpoint table of a network applied");
-        synced
+        NetError::collect([filtered, synced])
     }
 
     /// Brings a network to its whole table.

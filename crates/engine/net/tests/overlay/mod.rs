@@ -4,6 +4,7 @@ mod daemons;
 mod encrypted;
 mod load_balancer;
 mod services;
+mod sources;
 
 use std::collections::BTreeMap;
 use std::net::UdpSocket;

@@ -202,6 +202,7 @@ impl Swarm {
             node_id: node.id.clone(),
             addresses: vec![format!("{prefix}{}", i + 2)],
             node_addr: node.addr.clone(),
+            source_addrs: vec![node.addr.clone()],
             ..NodeEndpoint::default()
         });
         let nodes = nodes.collect();
@@ -213,6 +214,7 @@ impl Swarm {
         let nodes = self.nodes.iter().map(|node| NodeEndpoint {
             node_id: node.id.clone(),
             node_addr: node.addr.clone(),
+            source_addrs: vec![node.addr.clone()],
             wireguard_public_key: node.net.wireguard_public_key(),
             ..NodeEndpoint::default()
         });

@@ -112,6 +112,7 @@ impl Agent {
             heard: HeardNetworks::default(),
             sources: TableSources::default(),
             names: SharedNames::default(),
+            dockerd_sources: Arc::default(),
             excluded: Arc::default(),
         };
         let node = saved.node.clone();

@@ -27,6 +27,7 @@ use skep_objects::skep_v1::{EndpointsMessage, NetworkEndpoints};
 use skep_objects::swarmkit::node_spec::Availability;
 use skep_objects::swarmkit::task_spec::Runtime;
 use skep_objects::swarmkit::{EncryptionKey, Node, NodeDescription, Task};
+use skep_objects::{DATA_PATH_LABEL, SOURCE_ADDRS_LABEL};
 use skep_supervisor::Supervisor;
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard, watch};
 use tracing::{debug, warn};
@@ -167,6 +168,26 @@ impl Host {
     }
 }
 
+/// Adds the addresses from which other nodes are to accept this one's VXLAN packets.
+fn report_source_addresses(description: &mut NodeDescription) {
+    let Some(engine) = &mut description.engine else {
+        return;
+    };
+    let data_path = engine.labels.get(DATA_PATH_LABEL);
+    let Some(data_path) = data_path.and_then(|text| text.parse().ok()) else {
+        return;
+    };
+    match skep_net::source_addresses(data_path) {
+        Ok(addresses) => {
+            let list = Vec::from_iter(addresses.iter().map(ToString::to_string)).join(",");
+            engine.labels.insert(SOURCE_ADDRS_LABEL.to_owned(), list);
+        }
+        Err(error) => {
+            warn!(%error, "reading this host's addresses failed: other nodes accept VXLAN from every address");
+        }
+    }
+}
+
 #[async_trait]
 impl Executor for EngineExecutor {
     fn describe(&self) -> NodeDescription {
@@ -177,6 +198,7 @@ impl Executor for EngineExecutor {
             let label = skep_lease::OBSTACLE_LABEL.to_owned();
             engine.labels.insert(label, obstacle);
         }
+        report_source_addresses(&mut description);
         description
     }
 

@@ -1,7 +1,7 @@
 //! Takes part in dockerd's gossip while a dockerd is a node of the swarm.
 //!
-//! Under skep managers this node announces its endpoints, and learns only the names of containers outside services:
-//! the rest of its tables comes from the managers. Under dockerd managers the whole tables come from the gossip.
+//! Under skep managers this node announces its endpoints, and learns only what the managers cannot know:
+//! the rest of its tables comes from them. Under dockerd managers the whole tables come from the gossip.
 
 mod need;
 mod own;
@@ -313,15 +313,15 @@ async fn follow(worker: &Worker, own_node: &str, mut heard: mpsc::Receiver<Netwo
     std::future::pending().await
 }
 
-/// Gives containers outside services the names that only the gossip has.
+/// Adds what only the gossip has: the names of containers outside services, and the addresses that dockerd nodes send from.
 async fn follow_names(worker: &Worker, mut heard: mpsc::Receiver<NetworkNews>) {
     while let Some(news) = heard.recv().await {
         let mut names = worker.shared().names.lock().await;
-        let Some(change) = names.hear(&news) else {
-            continue;
-        };
-        if let Err(error) = worker.executor().apply_endpoints(&change).await {
-            warn!(%error, "applying the names of containers on dockerd nodes failed");
+        let sources = worker.shared().dockerd_sources.lock().hear(&news);
+        for change in [sources, names.hear(&news)].into_iter().flatten() {
+            if let Err(error) = worker.executor().apply_endpoints(&change).await {
+                warn!(%error, "applying what dockerd nodes announce failed");
+            }
         }
     }
     std::future::pending().await

@@ -82,6 +82,7 @@ fn node(endpoint: &AnnouncedEndpoint) -> NodeEndpoint {
         node_id: endpoint.key.clone(),
         addresses: vec![without_prefix(&endpoint.peer.address)],
         node_addr: endpoint.peer.node_address.clone(),
+        source_addrs: vec![endpoint.peer.node_address.clone()],
         wireguard_public_key: Vec::new(),
         is_dockerd: endpoint.is_dockerd,
     }

@@ -18,6 +18,7 @@ use self::handle::Command;
 pub(crate) use self::handle::{Origin, TaskHandle};
 use crate::container_names::SharedNames;
 use crate::disk::DiskWriter;
+use crate::dockerd_sources::DockerdSources;
 use crate::drain::DrainGate;
 use crate::executor::{Controller, TaskError, UNHEALTHY};
 use crate::heard_networks::HeardNetworks;
@@ -40,6 +41,7 @@ pub(crate) struct NodeContext {
     pub(crate) sources: TableSources,
     pub(crate) heard: HeardNetworks,
     pub(crate) names: SharedNames,
+    pub(crate) dockerd_sources: Arc<Mutex<DockerdSources>>,
     /// The ids of other nodes' tasks that this node has taken out of rotation by itself.
     pub(crate) excluded: Arc<Mutex<BTreeSet<String>>>,
 }

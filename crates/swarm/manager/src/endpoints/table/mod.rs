@@ -1,9 +1,13 @@
 //! The endpoints of one network, built from the store.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 pub use skep_objects::convert::network::is_ingress;
 use skep_objects::{
+    SOURCE_ADDRS_LABEL,
     jobs::is_from_compose,
     skep_v1::{NodeEndpoint, ServiceEndpoint, TaskEndpoint},
     swarmkit::{
@@ -264,6 +268,7 @@ pub fn node_endpoint(node: &Node, network: &str) -> Option<NodeEndpoint> {
         node_addr: data_path_address(node),
         wireguard_public_key: wireguard_key(node),
         is_dockerd: is_dockerd(node),
+        source_addrs: source_addresses(node),
     })
 }
 
@@ -343,6 +348,20 @@ pub(crate) fn data_path_address(node: &Node) -> String {
     told.or(seen).unwrap_or_default().to_owned()
 }
 
+/// The addresses that the node's overlay packets can come from. A router may send them from the address that the
+/// managers see. Empty for earlier releases of skep, which do not report their addresses.
+fn source_addresses(node: &Node) -> Vec<String> {
+    let reported = engine_label(node, SOURCE_ADDRS_LABEL);
+    if reported.is_none() && engine_label(node, DATA_PATH_LABEL).is_some() {
+        return Vec::new();
+    }
+    let reported = reported.into_iter().flat_map(|list| list.split(','));
+    let seen = node.status.iter().map(|status| status.addr.as_str());
+    let addresses: BTreeSet<&str> = reported.chain(seen).collect();
+    let known = addresses.into_iter().filter(|address| !address.is_empty());
+    known.map(str::to_owned).collect()
+}
+
 fn wireguard_key(node: &Node) -> Vec<u8> {
     use base64::{Engine, engine::general_purpose::STANDARD};
     let label = engine_label(node, WIREGUARD_LABEL);
@@ -350,3 +369,6 @@ fn wireguard_key(node: &Node) -> Vec<u8> {
         .and_then(|label| STANDARD.decode(label).ok())
         .unwrap_or_default()
 }
+
+#[cfg(test)]
+mod tests;
