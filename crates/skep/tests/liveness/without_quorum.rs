@@ -20,16 +20,19 @@ fn dead_nodes_leave_the_mesh_and_return_to_it_without_a_quorum() {
     );
     let args = Vec::from_iter(line.split(' '));
     cluster.hosts[0].docker(&args).ok();
-    let await_served_by = |cluster: &Cluster, expected: &str| {
+    let served_by = |cluster: &Cluster| {
         let worker = &cluster.hosts[4];
         let address = SocketAddr::from((worker.address, PORT));
+        let mut hosts = BTreeSet::new();
+        for _ in 0..50 {
+            let page = get_in(&worker.namespace, address, "/etc/hostname");
+            hosts.insert(page.map_err(|it| it.to_string())?.text().trim().to_owned());
+        }
+        Ok::<_, String>(Vec::from_iter(hosts).join(" "))
+    };
+    let await_served_by = |cluster: &Cluster, expected: &str| {
         eventually(&format!("only {expected} get requests"), || {
-            let mut hosts = BTreeSet::new();
-            for _ in 0..50 {
-                let page = get_in(&worker.namespace, address, "/etc/hostname");
-                hosts.insert(page.map_err(|it| it.to_string())?.text().trim().to_owned());
-            }
-            let hosts = Vec::from_iter(hosts).join(" ");
+            let hosts = served_by(cluster)?;
             (hosts == expected).then_some(()).ok_or(hosts)
         });
     };
@@ -43,4 +46,15 @@ fn dead_nodes_leave_the_mesh_and_return_to_it_without_a_quorum() {
     cluster.hosts[1].kill();
     cluster.reconnect(1).unwrap();
     await_served_by(&cluster, "host1 host2 host4 host5");
+
+    // The new leader has the third node in rotation for 30 s. The worker has its tables once it runs a new task.
+    cluster.hosts[1].start().unwrap();
+    eventually("the quorum is back", || {
+        let output = cluster.hosts[0].docker(&["node", "update", "--label-add", "a=b", "host5"]);
+        (output.code == 0).then_some(()).ok_or(output.stderr)
+    });
+    let line = format!("service create -q --constraint node.labels.a==b {IMAGE} sleep 1000");
+    let args = Vec::from_iter(line.split(' '));
+    cluster.hosts[0].docker(&args).ok();
+    assert_eq!(served_by(&cluster).unwrap(), "host1 host2 host4 host5");
 }

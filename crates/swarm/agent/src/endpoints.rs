@@ -79,7 +79,7 @@ async fn stream(
                 let mut names = worker.shared().names.lock().await;
                 names.complete(&mut message);
                 worker.shared().dockerd_sources.lock().complete(&mut message);
-                worker.shared().excluded.lock().clear();
+                worker.shared().excluded.lock().amend(&mut message);
                 let applied = worker.executor().apply_endpoints(&message).await;
                 if let Err(error) = applied {
                     // A new stream starts with whole tables, which repair those that were applied

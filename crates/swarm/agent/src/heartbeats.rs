@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{StreamExt as _, stream};
+use parking_lot::Mutex;
 use skep_objects::swarmkit::{HeartbeatRequest, HeartbeatResponse};
 use skep_objects::timestamp;
 use skep_rpc::skep_v1::liveness_client::LivenessClient;
@@ -20,14 +21,16 @@ const MIN_PERIOD: Duration = Duration::from_millis(100);
 /// How often the daemon's runtime is checked, and how long it may take to run a task.
 const HANG_TIMEOUT: Duration = Duration::from_secs(12);
 
-/// Runs until the manager ends the session or does not answer, or the daemon's runtime hangs.
+/// Runs until the manager ends the session or does not answer, or the daemon's runtime hangs. It keeps the
+/// manager's period in `asked`.
 pub(crate) async fn send(
     channel: Channel,
     session_id: String,
+    asked: Arc<Mutex<Duration>>,
     daemon: Handle,
 ) -> Result<(), Status> {
     tokio::select! {
-        ended = by_either(channel, session_id) => ended,
+        ended = by_either(channel, session_id, &asked) => ended,
         () = hangs(daemon) => Err(Status::aborted("the daemon's threads were blocked")),
     }
 }
@@ -38,16 +41,24 @@ async fn hangs(daemon: Handle) {
     }
 }
 
-async fn by_either(channel: Channel, session_id: String) -> Result<(), Status> {
+async fn by_either(
+    channel: Channel,
+    session_id: String,
+    asked: &Mutex<Duration>,
+) -> Result<(), Status> {
     let heartbeat = HeartbeatRequest { session_id };
-    match on_stream(channel.clone(), heartbeat.clone()).await {
+    match on_stream(channel.clone(), heartbeat.clone(), asked).await {
         // The manager is a dockerd, or an earlier release.
         Err(status) if status.code() == Code::Unimplemented => by_calls(channel, heartbeat).await,
         ended => ended,
     }
 }
 
-async fn on_stream(channel: Channel, heartbeat: HeartbeatRequest) -> Result<(), Status> {
+async fn on_stream(
+    channel: Channel,
+    heartbeat: HeartbeatRequest,
+    asked: &Mutex<Duration>,
+) -> Result<(), Status> {
     let timer = Arc::new(PeriodicTimer::start(MIN_PERIOD)?);
     let pauses = stream::unfold(Arc::clone(&timer), |timer| async {
         timer.tick().await.ok()?;
@@ -70,6 +81,7 @@ async fn on_stream(channel: Channel, heartbeat: HeartbeatRequest) -> Result<(), 
             period = period_of(answer);
             timer.restart(period)?;
         }
+        *asked.lock() = period;
         limit = period + CALL_TIMEOUT;
     }
     Ok(())

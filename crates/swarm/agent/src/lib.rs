@@ -20,6 +20,7 @@ mod dockerd_sources;
 mod drain;
 mod endpoints;
 pub mod engine;
+mod excluded_tasks;
 pub mod executor;
 mod gossip;
 mod health;

@@ -1,21 +1,20 @@
-//! Takes the tasks of dead nodes out of this node's load balancers while no manager does, as without a quorum.
+//! Finds dead nodes while no manager does: without a quorum, and while a new leader still waits for its nodes.
 //!
-//! It probes hosts, not daemons, whose containers outlive them. The first message of a manager replaces all its changes.
+//! It probes hosts, not daemons, whose containers outlive them. A host stays out of rotation until it answers, or
+//! until the leader has had the time to mark its node as down. If the leader has not, a firewall drops the probes.
 
 use std::collections::BTreeSet;
-use std::io::ErrorKind;
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::join_all;
-use skep_objects::skep_v1::{EndpointsMessage, NetworkEndpoints, TaskEndpoint};
-use tokio::net::TcpStream;
-use tokio::time::{Instant, sleep, timeout};
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use tokio::time::sleep;
 use tracing::warn;
 
 use crate::drain::State;
-use crate::port::PORT;
 use crate::service::RunningServices;
 use crate::table_source::TableSource;
 use crate::worker::Worker;
@@ -25,57 +24,105 @@ const ROUND_PAUSE: Duration = Duration::from_secs(1);
 /// Between two probes of a node, for each host in its tables. All nodes lose their leader at once, often through overload,
 /// and a probe may cost every host an ARP broadcast.
 const PAUSE_PER_HOST: Duration = Duration::from_millis(20);
-/// Enough for the kernel to repeat a lost SYN.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(1500);
+/// How long a new leader waits for a node, unless six heartbeat periods are longer.
+const LEADER_GRACE: Duration = Duration::from_secs(30);
+/// For the leader's decision to arrive.
+const DECISION_MARGIN: Duration = Duration::from_secs(5);
+
+/// The addresses of the hosts that do not answer.
+type SilentHosts = watch::Sender<BTreeSet<String>>;
 
 /// Runs until it is dropped.
 pub(crate) async fn run(worker: Arc<Worker>, services: RunningServices) {
-    let (shared, executor) = (worker.shared(), worker.executor());
-    let (mut managers, source) = (shared.drain.subscribe(), shared.sources.subscribe());
-    while managers.wait_for(|it| it.is_disconnected()).await.is_ok() {
-        sleep(ROUND_PAUSE).await;
-        // With dockerd's managers, the gossip finds dead nodes.
-        let is_due = |it: &State| it.is_disconnected() && *source.borrow() != TableSource::Gossip;
-        if !is_due(&managers.borrow()) {
-            continue;
+    let silent = SilentHosts::default();
+    let mut results = silent.subscribe();
+    // A separate future, because the probes may be cancelled at any time.
+    let applying = async {
+        while results.changed().await.is_ok() {
+            let hosts = results.borrow_and_update().clone();
+            apply(&worker, &services, hosts).await;
         }
-        let tables = executor.endpoint_tables().await;
-        let absent = tokio::select! {
-            absent = absent_hosts(&tables) => absent,
-            _ = managers.wait_for(|it| !it.is_disconnected()) => continue,
-        };
-        let _writer = shared.names.lock().await;
-        if !is_due(&managers.borrow()) {
-            continue;
+    };
+    tokio::join!(applying, probe_after_outages(&worker, &silent));
+}
+
+/// The start of the daemon counts as an outage, because the leader may be as new.
+async fn probe_after_outages(worker: &Worker, silent: &SilentHosts) {
+    let shared = worker.shared();
+    let mut managers = shared.drain.subscribe();
+    sleep(ROUND_PAUSE).await;
+    loop {
+        tokio::select! {
+            () = probe_rounds(worker, silent) => {}
+            () = leader_has_decided(shared.drain.subscribe(), &shared.heartbeat_period) => {}
         }
-        let tables = executor.endpoint_tables().await;
-        let message = changes(tables, &absent, &mut shared.excluded.lock());
-        if message.networks.is_empty() {
-            continue;
-        }
-        warn!(
-            nodes = absent.len(),
-            "no manager is reachable, so this node leaves out the tasks of hosts that do not answer"
-        );
-        if let Err(error) = executor.apply_endpoints(&message).await {
-            warn!(%error, "applying endpoint tables failed");
-        }
-        for service in services.iter() {
-            service.on_endpoints(&message).await;
+        silent.send_if_modified(|hosts| !std::mem::take(hosts).is_empty());
+        loop {
+            let _ = managers.wait_for(State::is_disconnected).await;
+            sleep(ROUND_PAUSE).await;
+            if managers.borrow().is_disconnected() {
+                break;
+            }
         }
     }
 }
 
-async fn absent_hosts(tables: &[NetworkEndpoints]) -> BTreeSet<String> {
-    let tasks = tables.iter().flat_map(|it| &it.set_tasks);
-    let hosts = BTreeSet::from_iter(tasks.map(|it| it.node_addr.as_str()));
-    let probes = schedule(hosts.len()).zip(hosts);
-    let probes = probes.map(|(delay, host)| async move {
-        let address = host.parse().ok()?;
-        sleep(delay).await;
-        is_absent(address).await.then(|| host.to_owned())
-    });
-    join_all(probes).await.into_iter().flatten().collect()
+/// Returns when this node has had a manager for as long as a new leader waits for its nodes.
+async fn leader_has_decided(mut managers: watch::Receiver<State>, period: &Mutex<Duration>) {
+    loop {
+        let _ = managers.wait_for(|state| !state.is_disconnected()).await;
+        let waited = async {
+            // The session's heartbeat period is known after this.
+            sleep(DECISION_MARGIN).await;
+            let grace = LEADER_GRACE.max(*period.lock() * 6);
+            sleep(grace).await;
+        };
+        tokio::select! {
+            () = waited => return,
+            _ = managers.wait_for(State::is_disconnected) => {}
+        }
+    }
+}
+
+/// Returns when all hosts in the manager's tables have answered.
+async fn probe_rounds(worker: &Worker, silent: &SilentHosts) {
+    let managers = worker.shared().drain.subscribe();
+    let source = worker.shared().sources.subscribe();
+    // With dockerd's managers, the gossip finds dead nodes.
+    while *source.borrow() != TableSource::Gossip {
+        let has_manager = !managers.borrow().is_disconnected();
+        let tables = worker.executor().endpoint_tables().await;
+        let tasks = tables.into_iter().flat_map(|table| table.set_tasks);
+        let mut hosts = BTreeSet::from_iter(tasks.map(|task| task.node_addr));
+        hosts.remove("");
+        let probe = |(delay, host): (Duration, String)| async move {
+            sleep(delay).await;
+            let answers = skep_rpc::host_answers(&host, PROBE_TIMEOUT).await;
+            (host, answers)
+        };
+        let planned = schedule(hosts.len()).zip(hosts.clone());
+        let mut probes = FuturesUnordered::from_iter(planned.map(probe));
+        while let Some((host, answers)) = probes.next().await {
+            silent.send_if_modified(|hosts| {
+                if answers {
+                    hosts.remove(&host)
+                } else {
+                    hosts.insert(host)
+                }
+            });
+        }
+        // The tables may have changed too, so that a service has no other tasks any more.
+        silent.send_if_modified(|silent| {
+            let had_any = !silent.is_empty();
+            silent.retain(|host| hosts.contains(host));
+            had_any
+        });
+        if has_manager && silent.borrow().is_empty() {
+            return;
+        }
+        sleep(ROUND_PAUSE).await;
+    }
 }
 
 /// The times of a node's probes in a round. The random start keeps the nodes from probing in step.
@@ -85,52 +132,32 @@ fn schedule(hosts: usize) -> impl Iterator<Item = Duration> {
     (0..).map(move |number| start + pause * number)
 }
 
-/// A refusal is an answer too. A timeout that comes late shows only that this host was stalled.
-async fn is_absent(host: IpAddr) -> bool {
-    let asked = Instant::now();
-    match timeout(PROBE_TIMEOUT, TcpStream::connect((host, PORT))).await {
-        Ok(result) => result.is_err_and(|it| it.kind() == ErrorKind::HostUnreachable),
-        Err(_) => asked.elapsed() < PROBE_TIMEOUT * 3 / 2,
+async fn apply(worker: &Worker, services: &RunningServices, silent: BTreeSet<String>) {
+    let _writer = worker.shared().names.lock().await;
+    let nodes = silent.len();
+    let tables = worker.executor().endpoint_tables().await;
+    let message = worker.shared().excluded.lock().set_hosts(silent, tables);
+    if message.networks.is_empty() {
+        return;
     }
-}
-
-/// A service whose hosts are all absent keeps its tasks, because a firewall may drop only the probes.
-fn changes(
-    tables: Vec<NetworkEndpoints>,
-    absent: &BTreeSet<String>,
-    excluded: &mut BTreeSet<String>,
-) -> EndpointsMessage {
-    let before = std::mem::take(excluded);
-    let mut message = EndpointsMessage::default();
-    for table in tables {
-        let mut tasks = table.set_tasks;
-        tasks.retain(|it| it.in_rotation || before.contains(&it.task_id));
-        let present = tasks.iter().filter(|it| !absent.contains(&it.node_addr));
-        let served = BTreeSet::from_iter(present.map(|it| it.service_id.clone()));
-        let changed = tasks.into_iter().filter_map(|task| {
-            let is_out = absent.contains(&task.node_addr) && served.contains(&task.service_id);
-            excluded.extend(is_out.then(|| task.task_id.clone()));
-            (task.in_rotation == is_out).then_some(TaskEndpoint {
-                in_rotation: !is_out,
-                node_lost: is_out,
-                ..task
-            })
-        });
-        let set_tasks = Vec::from_iter(changed);
-        if !set_tasks.is_empty() {
-            message.networks.push(NetworkEndpoints {
-                network_id: table.network_id,
-                set_tasks,
-                ..NetworkEndpoints::default()
-            });
-        }
+    warn!(
+        nodes,
+        "this node leaves out the tasks of hosts that do not answer"
+    );
+    if let Err(error) = worker.executor().apply_endpoints(&message).await {
+        warn!(%error, "applying endpoint tables failed");
     }
-    message
+    for service in services.iter() {
+        service.on_endpoints(&message).await;
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use tokio::time::Instant;
+
     use super::*;
+    use crate::drain::{DrainAuthority, DrainGate};
 
     #[test]
     fn a_node_sends_at_most_four_probes_a_second_whatever_its_tables() {
@@ -150,42 +177,24 @@ mod tests {
         }
     }
 
-    #[test]
-    fn tasks_leave_and_return_with_their_hosts_but_a_service_keeps_its_last_ones() {
-        let task = |id: &str, host: &str, in_rotation| TaskEndpoint {
-            task_id: id.to_owned(),
-            service_id: id[..id.len() - 1].to_owned(),
-            node_addr: host.to_owned(),
-            in_rotation,
-            ..TaskEndpoint::default()
-        };
-        let mut tasks = [
-            task("web1", "a", true),
-            task("web2", "b", true),
-            task("web3", "a", false),
-            task("db1", "a", true),
-        ];
-        let mut excluded = BTreeSet::new();
-        for (absent, expected) in [
-            ("a", "web2 db1"),
-            ("a", "web2 db1"),
-            ("b", "web1 db1"),
-            ("a b", "web1 web2 db1"),
-            ("", "web1 web2 db1"),
-        ] {
-            let table = NetworkEndpoints {
-                set_tasks: tasks.to_vec(),
-                ..NetworkEndpoints::default()
+    #[tokio::test(start_paused = true)]
+    async fn the_probes_count_for_as_long_as_the_last_leader_waits_for_its_nodes() {
+        for (period, expected) in [(1, 30 + 35), (20, 30 + 125)] {
+            let gate = DrainGate::new(Duration::ZERO);
+            let period = Mutex::new(Duration::from_secs(period));
+            let elections = async {
+                for authority in [
+                    DrainAuthority::Connected,
+                    DrainAuthority::Disconnected,
+                    DrainAuthority::Connected,
+                ] {
+                    sleep(Duration::from_secs(10)).await;
+                    gate.set_authority(authority);
+                }
             };
-            let hosts = absent.split(' ').map(str::to_owned).collect();
-            let message = changes(vec![table], &hosts, &mut excluded);
-            for new in message.networks.iter().flat_map(|it| &it.set_tasks) {
-                let old = tasks.iter_mut().find(|it| it.task_id == new.task_id);
-                *old.unwrap() = new.clone();
-            }
-            let serving = tasks.iter().filter(|it| it.in_rotation);
-            let serving = Vec::from_iter(serving.map(|it| it.task_id.as_str()));
-            assert_eq!(serving.join(" "), expected, "{absent}");
+            let start = Instant::now();
+            tokio::join!(elections, leader_has_decided(gate.subscribe(), &period));
+            assert_eq!(start.elapsed().as_secs(), expected);
         }
     }
 }

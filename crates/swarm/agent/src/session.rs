@@ -63,6 +63,7 @@ impl Session {
         description: NodeDescription,
         last_id: &str,
         running_tasks: Vec<String>,
+        period: Arc<parking_lot::Mutex<Duration>>,
     ) -> Result<(Self, SessionMessage), SessionError> {
         let start = async {
             let request = SessionRequest {
@@ -79,7 +80,7 @@ impl Session {
         let started = tokio::time::timeout(OPEN_TIMEOUT, start).await;
         let (stream, first) = started.map_err(|_| SessionError::StartTimeout)??;
         let id = first.session_id.clone();
-        let heartbeats = heartbeats::send(channel.clone(), id.clone(), Handle::current());
+        let heartbeats = heartbeats::send(channel.clone(), id.clone(), period, Handle::current());
         let heartbeats = AbortOnDropHandle::new(runtime.spawn(heartbeats));
         Ok((
             Self {

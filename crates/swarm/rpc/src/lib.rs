@@ -10,6 +10,7 @@
 //!   between tries.
 //! - `control_socket`: what a dockerd manager can be asked on its own host.
 //! - `node_link`, `blocking_link`: connections between any two nodes, for images and volumes.
+//! - `host_probe`: whether a node's host is reachable.
 //! - `bootstrap`: the first certificate and its renewal.
 //!
 //! Invariant: the identity of a caller comes from a verified certificate, or from a manager that
@@ -22,6 +23,7 @@ mod cfssl;
 mod client;
 mod control_socket;
 mod forward;
+mod host_probe;
 mod identity;
 mod known_nodes;
 mod methods;
@@ -46,6 +48,7 @@ pub use client::{
 };
 pub use control_socket::remove_task;
 pub use forward::{ForwardLayer, Leader, LeaderLink};
+pub use host_probe::host_answers;
 pub use identity::tls::TlsError;
 pub use identity::{
     CertificateError, Credentials, Csr, FilesError, IssuerInfo, JoinToken, Kek, KekError, KeyError,

@@ -114,6 +114,7 @@ impl Agent {
             names: SharedNames::default(),
             dockerd_sources: Arc::default(),
             excluded: Arc::default(),
+            heartbeat_period: Arc::default(),
         };
         let node = saved.node.clone();
         let worker = Worker::resume(Arc::clone(&config.executor), shared, saved).await;

@@ -101,7 +101,8 @@ impl Sessions {
             LastDial::NoManager | LastDial::Local => None,
         };
         let (description, running) = tokio::join!(self.describe(), self.worker.running_tasks());
-        let opened = Session::open(channel, &runtime, description, last_id, running).await;
+        let period = Arc::clone(&self.worker.shared().heartbeat_period);
+        let opened = Session::open(channel, &runtime, description, last_id, running, period).await;
         let (session, first) = match opened {
             Ok(opened) => opened,
             Err(error) => {

@@ -3,7 +3,6 @@
 
 mod handle;
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -20,6 +19,7 @@ use crate::container_names::SharedNames;
 use crate::disk::DiskWriter;
 use crate::dockerd_sources::DockerdSources;
 use crate::drain::DrainGate;
+use crate::excluded_tasks::ExcludedTasks;
 use crate::executor::{Controller, TaskError, UNHEALTHY};
 use crate::heard_networks::HeardNetworks;
 use crate::phase::log_phase;
@@ -42,8 +42,9 @@ pub(crate) struct NodeContext {
     pub(crate) heard: HeardNetworks,
     pub(crate) names: SharedNames,
     pub(crate) dockerd_sources: Arc<Mutex<DockerdSources>>,
-    /// The ids of other nodes' tasks that this node has taken out of rotation by itself.
-    pub(crate) excluded: Arc<Mutex<BTreeSet<String>>>,
+    pub(crate) excluded: Arc<Mutex<ExcludedTasks>>,
+    /// The period that the manager asked for last.
+    pub(crate) heartbeat_period: Arc<Mutex<Duration>>,
 }
 
 /// Stops an unhealthy container. This counts as a failure, whatever the exit code.

@@ -1,34 +1,15 @@
-//! Probes whether the host of a silent node is reachable.
+//! Probes the host of a silent node, to tell a daemon that is slow or restarting from a host that is gone.
 //!
-//! A kernel accepts or refuses a connection at once, however busy its CPUs are. So a host that does neither
-//! is down or partitioned, and one that responds has a daemon that is slow or restarting. This applies only
-//! to hosts that responded while their node was healthy: a firewall may drop the probe.
+//! This applies only to hosts that responded while their node was healthy: a firewall may drop the probe.
 
-use std::{
-    fmt::Debug,
-    io::ErrorKind,
-    net::{IpAddr, SocketAddr},
-    sync::Arc,
-    time::Duration,
-};
+use std::{fmt::Debug, sync::Arc, time::Duration};
 
-use futures::future::select_all;
 use skep_async_trait::async_trait;
-use tokio::{
-    net::TcpStream,
-    time::{Instant, sleep, timeout, timeout_at},
-};
+use tokio::time::{Instant, sleep, timeout_at};
 use tracing::debug;
 
-use super::{
-    Dispatcher,
-    sessions::{STALL, Session},
-};
+use super::{Dispatcher, sessions::Session};
 
-/// A port that firewalls between nodes of a swarm let through, also for dockerd. It needs no listener.
-const PROBED_PORT: u16 = 7946;
-/// Connections tried in the given time, since packets get lost.
-const CONNECTION_TRIES: u32 = 7;
 /// For the host of a node that is being upgraded.
 const RESTART_PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 const RESTART_PROBE_PAUSE: Duration = Duration::from_millis(500);
@@ -46,27 +27,7 @@ pub struct NetworkHosts;
 #[async_trait]
 impl Hosts for NetworkHosts {
     async fn answers(&self, address: &str, within: Duration) -> bool {
-        let with_port = |ip: IpAddr| SocketAddr::new(ip, PROBED_PORT);
-        let Ok(address) = address.parse().map(with_port).or_else(|_| address.parse()) else {
-            return false;
-        };
-        let tries = (0..CONNECTION_TRIES)
-            .map(|number| Box::pin(ask(address, within * number / CONNECTION_TRIES)));
-        timeout(within, select_all(tries)).await.is_ok()
-    }
-}
-
-/// Returns when the host has answered. An error of this host, such as a missing route, is no sign of
-/// the other's absence and counts as an answer.
-async fn ask(address: SocketAddr, after: Duration) {
-    sleep(after).await;
-    if let Err(error) = TcpStream::connect(address).await
-        && matches!(
-            error.kind(),
-            ErrorKind::HostUnreachable | ErrorKind::TimedOut
-        )
-    {
-        std::future::pending::<()>().await;
+        skep_rpc::host_answers(address, within).await
     }
 }
 
@@ -97,9 +58,6 @@ pub async fn watch(dispatcher: Arc<Dispatcher>, node: String, address: String, s
             heard = Some(Instant::now());
         } else if heard.is_none() {
             return;
-        } else if asked.elapsed() > probe.timeout + STALL {
-            // This manager was stalled, which delayed the response too.
-            heard = Some(Instant::now());
         } else {
             debug!("host of an unresponsive node is unreachable");
             let now = Instant::now();
@@ -120,14 +78,13 @@ pub async fn await_loss(dispatcher: Arc<Dispatcher>, node: String) {
         .and_then(|it| it.status.clone());
     let (address, mut has_answered) = (status.unwrap_or_default().addr, false);
     loop {
-        let asked = Instant::now();
         if dispatcher
             .hosts
             .answers(&address, RESTART_PROBE_TIMEOUT)
             .await
         {
             has_answered = true;
-        } else if has_answered && asked.elapsed() < RESTART_PROBE_TIMEOUT + STALL {
+        } else if has_answered {
             return;
         }
         sleep(RESTART_PROBE_PAUSE).await;

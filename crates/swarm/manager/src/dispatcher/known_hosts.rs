@@ -11,9 +11,8 @@ use futures::future::join_all;
 use parking_lot::Mutex;
 use skep_objects::swarmkit::{Node, node_status::State};
 use skep_store::{Event, Object, Store};
-use tokio::time::Instant;
 
-use super::{Dispatcher, hosts::Hosts, sessions::STALL, timing::Timing};
+use super::{Dispatcher, hosts::Hosts, timing::Timing};
 
 const FIRST_PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -74,14 +73,11 @@ pub(super) async fn probe_all(dispatcher: Arc<Dispatcher>, known: Arc<KnownHosts
     // No firewall between managers blocks their Raft ports.
     addresses.extend(managers.clone());
     addresses.remove(&dispatcher.node_id);
-    let (hosts, asked) = (&dispatcher.hosts, Instant::now());
+    let hosts = &dispatcher.hosts;
     let probes = addresses.iter().map(|(node, address)| async move {
         (!hosts.answers(address, probe.timeout).await).then_some(node)
     });
     let mut absent = Vec::from_iter(join_all(probes).await.into_iter().flatten());
-    if asked.elapsed() > probe.timeout + STALL {
-        return;
-    }
     // If most hosts are silent, the managers are probably cut off from the workers.
     if 2 * absent.len() > addresses.len() + 1 {
         absent.retain(|it| managers.contains_key(*it));

@@ -12,7 +12,7 @@ use super::entry::{Entry, State};
 
 /// If a check of the deadlines comes later than planned by this much, the manager itself was held
 /// up.
-pub const STALL: Duration = Duration::from_millis(400);
+pub(super) const STALL: Duration = Duration::from_millis(400);
 
 impl Sessions {
     /// When to call [`Sessions::expire`].

@@ -23,7 +23,6 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::{Span, info_span};
 
-pub use self::deadlines::STALL;
 use self::entry::{Entry, State};
 use super::timing::Timing;
 

@@ -1,3 +1,4 @@
+use super::deadlines::STALL;
 use super::entry::RATE_WINDOW;
 use super::*;
 
