@@ -33,6 +33,27 @@ fn flags_and_the_proxy_come_along_and_a_conflict_about_private_ports_blocks() {
 }
 
 #[test]
+fn the_administrators_firewall_rules_stay_and_dockerds_go() {
+    let host = DockerHost::start(&skep_testkit::dockerd().unwrap(), &[]);
+    let own = [
+        "DOCKER-USER -i eth0 -o docker0 -j DROP",
+        "FORWARD -i eth1 -o docker0 -j DROP",
+    ];
+    host.script("run web --restart always -p 8002:80");
+    for rule in own {
+        host.script(&format!("iptables -I {rule}"));
+    }
+    assert!(host.script("iptables-save").contains("MASQUERADE"));
+    host.adopt(&[]);
+    let rules = host.script("iptables-save");
+    assert!(own.iter().all(|rule| rules.contains(rule)), "{rules}");
+    assert!(
+        !rules.contains("MASQUERADE") && !rules.contains(":DOCKER "),
+        "{rules}"
+    );
+}
+
+#[test]
 fn a_missing_image_blocks_and_a_container_that_does_not_start_fails_the_command() {
     let dockerd = skep_testkit::newest_dockerd().expect("cargo xtask install fetches it");
     let host = DockerHost::start(&dockerd, &["--feature", "containerd-snapshotter=true"]);

@@ -1,6 +1,8 @@
 //! Removes the bridges and iptables rules that dockerd leaves behind when it stops. They would block the subnets of
 //! migrated networks and the traffic of skep's containers. The administrator's rules are kept.
 
+mod dockerd_rules;
+
 use std::collections::BTreeSet;
 use std::io::Write;
 use std::net::IpAddr;
@@ -11,14 +13,13 @@ use skep_netlink::NetlinkError;
 use skep_netlink::nft::{Family, NftSocket, Table, Transaction};
 use skep_netlink::route::RouteSocket;
 
+use self::dockerd_rules::{Bridge, CHAINS, JUMPING_CHAINS, is_hairpin};
 use crate::error::{AdoptError, Result};
 
 /// The administrator's own chain.
 const USER: &str = "DOCKER-USER";
 /// The table that dockerd 29 can write instead of iptables' rules.
 const OWN_TABLE: &str = "docker-bridges";
-/// Targets of dockerd's rules in chains that are not its own.
-const TARGETS: [&str; 4] = ["ACCEPT", "DROP", "MASQUERADE", "RETURN"];
 /// The suffix of the rules of [`open`]. The condition matches every forwarded packet. skep's daemon does not rely on a
 /// rule with such a condition, and so writes its own beside them.
 const PASSAGE: [&str; 7] = ["-m", "addrtype", "!", "--dst-type", "LOCAL", "-j", "ACCEPT"];
@@ -31,13 +32,26 @@ pub(crate) fn remove(bridges: &[String]) -> Result<()> {
     };
     let mut route = RouteSocket::open().map_err(failed)?;
     let links = route.links().map_err(failed)?;
+    let addresses = route.addresses().map_err(failed)?;
+    let with_subnets = |name: &String| {
+        let link = links.iter().find(|link| link.name == *name);
+        let own = addresses
+            .iter()
+            .filter(|address| link.is_some_and(|link| link.index == address.index));
+        Bridge {
+            name: name.clone(),
+            subnets: own.map(|address| address.cidr.network()).collect(),
+        }
+    };
+    let known: Vec<Bridge> = bridges.iter().map(with_subnets).collect();
+    // The rules go first: after a crash, only a bridge that still exists tells its subnets.
+    change(|saved| removal(saved, &known))?;
     for bridge in links.iter().filter(|link| bridges.contains(&link.name)) {
         // A bridge that still has a port is in use by something else.
         if !links.iter().any(|link| link.master == Some(bridge.index)) {
             route.delete_link(&bridge.name).map_err(failed)?;
         }
     }
-    change(|saved| removal(saved, bridges))?;
     let mut nft = NftSocket::open().map_err(failed)?;
     for family in own_tables(&mut nft) {
         let mut rules = Transaction::new();
@@ -135,9 +149,7 @@ fn stale(saved: &str, addresses: &[IpAddr]) -> String {
         found.any(|address: IpAddr| addresses.contains(&address))
     };
     without(saved, |_, rule| {
-        // A container reaches its own published port by such a rule.
-        let is_own_port = rule[0] == "POSTROUTING" && rule.ends_with(&["-j", "MASQUERADE"]);
-        (is_dockers(rule[0]) || is_own_port) && rule.iter().any(|word| names(word))
+        (CHAINS.contains(&rule[0]) || is_hairpin(rule)) && rule.iter().any(|word| names(word))
     })
 }
 
@@ -172,16 +184,6 @@ fn is_passage(rule: &[&str], bridges: &[String]) -> bool {
     passage_rules(bridges).any(|own| own == rule)
 }
 
-/// Whether skep's daemon wrote it.
-fn is_skeps(rule: &[&str]) -> bool {
-    let mut pairs = rule.windows(2);
-    pairs.any(|pair| pair[0] == "--comment" && pair[1].starts_with("skep-"))
-}
-
-fn is_dockers(chain: &str) -> bool {
-    chain.starts_with("DOCKER") && chain != USER
-}
-
 /// The commands that remove rules, given by their table's name and their words, in the notation of `iptables-restore`.
 fn without(saved: &str, goes: impl Fn(&str, &[&str]) -> bool) -> String {
     let mut out = String::new();
@@ -197,36 +199,33 @@ fn without(saved: &str, goes: impl Fn(&str, &[&str]) -> bool) -> String {
 }
 
 /// The commands that remove dockerd's rules, in the notation of `iptables-restore`.
-fn removal(saved: &str, bridges: &[String]) -> String {
+fn removal(saved: &str, bridges: &[Bridge]) -> String {
     let mut out = String::new();
     for table in tables(saved) {
+        let name = table.lines().next().unwrap_or_default();
         let rules: Vec<Vec<&str>> = rules(table).collect();
-        let chains = table.lines().filter_map(|line| line.strip_prefix(':'));
-        let chains = chains.filter_map(|line| line.split(' ').next());
-        let mut own: BTreeSet<&str> = chains.filter(|name| name.starts_with("DOCKER")).collect();
         // dockerd's own rule there returns, as the end of the chain does.
         let is_users = |rule: &Vec<&str>| rule[0] == USER && rule[1..] != ["-j", "RETURN"];
-        if rules.iter().any(is_users) {
-            own.remove(USER);
-        }
+        let is_user_chain_unused = !rules.iter().any(is_users);
+        let chains = table.lines().filter_map(|line| line.strip_prefix(':'));
+        let own: BTreeSet<&str> = chains
+            .filter_map(|line| line.split(' ').next())
+            .filter(|chain| CHAINS.contains(chain) || (*chain == USER && is_user_chain_unused))
+            .collect();
+        let mut deletable = own.clone();
         let mut lines = Vec::new();
-        let stays = |rule: &[&str]| is_passage(rule, bridges) || is_skeps(rule);
-        for rule in rules.iter().filter(|it| !own.contains(it[0]) && !stays(it)) {
-            let jump = rule.iter().rposition(|word| *word == "-j");
-            let target = jump.and_then(|at| rule.get(at + 1)).copied();
-            let target = target.unwrap_or_default();
-            let names_bridge = rule.windows(2).any(|pair| {
-                matches!(pair[0], "-i" | "-o") && bridges.iter().any(|name| name == pair[1])
-            });
-            if own.contains(target)
-                || (names_bridge && TARGETS.contains(&target) && rule[0] != "INPUT")
-            {
+        for rule in rules.iter().filter(|rule| !own.contains(rule[0])) {
+            let target = target(rule);
+            let is_dockers_jump = own.contains(target) && JUMPING_CHAINS.contains(&rule[0]);
+            if is_dockers_jump || bridges.iter().any(|bridge| bridge.has_rule(name, rule)) {
                 lines.push(format!("-D {}", rule.join(" ")));
+            } else {
+                // The kernel does not delete a chain to which a rule jumps.
+                deletable.remove(target);
             }
         }
         lines.extend(own.iter().map(|chain| format!("-F {chain}")));
-        lines.extend(own.iter().map(|chain| format!("-X {chain}")));
-        let name = table.lines().next().unwrap_or_default();
+        lines.extend(deletable.iter().map(|chain| format!("-X {chain}")));
         if !lines.is_empty() {
             out += &format!("*{name}\n{}\nCOMMIT\n", lines.join("\n"));
         }
@@ -234,109 +233,11 @@ fn removal(saved: &str, bridges: &[String]) -> String {
     out
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const SAVED: &str = "\
-# Generated by iptables-save
-*filter
-:INPUT ACCEPT [0:0]
-:FORWARD DROP [0:0]
-:DOCKER - [0:0]
-:DOCKER-ISOLATION-STAGE-1 - [0:0]
-:DOCKER-USER - [0:0]
--A INPUT -i docker0 -p udp -j ACCEPT
--A FORWARD -j DOCKER-USER
--A FORWARD -j DOCKER-ISOLATION-STAGE-1
--A FORWARD -o docker0 -j DOCKER
--A FORWARD -i docker0 ! -o docker0 -j ACCEPT
--A FORWARD -i wg0 -j ACCEPT
--A FORWARD -i docker0 -m comment --comment skep-a1 -j ACCEPT
--A DOCKER-ISOLATION-STAGE-1 -j RETURN
--A DOCKER-USER -j RETURN
-COMMIT
-*nat
-:POSTROUTING ACCEPT [0:0]
--A POSTROUTING -s 172.17.0.0/16 ! -o docker0 -j MASQUERADE
--A POSTROUTING -o eth0 -j MASQUERADE
-COMMIT
-";
-
-    #[test]
-    fn rules_of_dockerd_go_and_all_others_stay() {
-        let expect = "\
-*filter
--D FORWARD -j DOCKER-USER
--D FORWARD -j DOCKER-ISOLATION-STAGE-1
--D FORWARD -o docker0 -j DOCKER
--D FORWARD -i docker0 ! -o docker0 -j ACCEPT
--F DOCKER
--F DOCKER-ISOLATION-STAGE-1
--F DOCKER-USER
--X DOCKER
--X DOCKER-ISOLATION-STAGE-1
--X DOCKER-USER
-COMMIT
-*nat
--D POSTROUTING -s 172.17.0.0/16 ! -o docker0 -j MASQUERADE
-COMMIT
-";
-        assert_eq!(removal(SAVED, &["docker0".to_owned()]), expect);
-    }
-
-    #[test]
-    fn rules_for_one_container_go_and_those_for_others_stay() {
-        let saved = "\
-*filter
--A DOCKER -d 172.17.0.2/32 ! -i docker0 -o docker0 -p tcp -m tcp --dport 80 -j ACCEPT
--A DOCKER -d 172.17.0.21/32 ! -i docker0 -o docker0 -p tcp -m tcp --dport 80 -j ACCEPT
--A DOCKER-USER -s 172.17.0.2/32 -j DROP
-COMMIT
-*nat
--A POSTROUTING -s 172.17.0.2/32 -d 172.17.0.2/32 -p tcp -m tcp --dport 80 -j MASQUERADE
--A POSTROUTING -s 172.17.0.0/16 ! -o docker0 -j MASQUERADE
--A DOCKER ! -i docker0 -p tcp -m tcp --dport 8080 -j DNAT --to-destination 172.17.0.2:80
--A DOCKER ! -i docker0 -p tcp -m tcp --dport 8081 -j DNAT --to-destination 172.17.0.21:80
-COMMIT
-";
-        let expect = "\
-*filter
--D DOCKER -d 172.17.0.2/32 ! -i docker0 -o docker0 -p tcp -m tcp --dport 80 -j ACCEPT
-COMMIT
-*nat
--D POSTROUTING -s 172.17.0.2/32 -d 172.17.0.2/32 -p tcp -m tcp --dport 80 -j MASQUERADE
--D DOCKER ! -i docker0 -p tcp -m tcp --dport 8080 -j DNAT --to-destination 172.17.0.2:80
-COMMIT
-";
-        assert_eq!(stale(saved, &["172.17.0.2".parse().unwrap()]), expect);
-        assert_eq!(stale(saved, &[]), "");
-    }
-
-    #[test]
-    fn bridges_are_open_behind_the_administrators_chain() {
-        let bridges = ["docker0".to_owned()];
-        let expect = "\
-*filter
--I FORWARD 2 -i docker0 -m addrtype ! --dst-type LOCAL -j ACCEPT
--I FORWARD 2 -o docker0 -m addrtype ! --dst-type LOCAL -j ACCEPT
-COMMIT
-";
-        assert_eq!(passage(SAVED, &bridges), expect);
-        let open = expect.replace("-I FORWARD 2", "-A FORWARD");
-        assert_eq!(passage(&open, &bridges), "");
-        assert_eq!(removal(&open, &bridges), "");
-        assert_eq!(passage("", &bridges), "");
-    }
-
-    #[test]
-    fn the_administrators_chain_stays_with_its_rules() {
-        let saved = SAVED.replace(
-            "-A DOCKER-USER -j RETURN",
-            "-A DOCKER-USER -s 10.0.0.1/32 -j DROP\n-A DOCKER-USER -j RETURN",
-        );
-        let changes = removal(&saved, &["docker0".to_owned()]);
-        assert!(!changes.contains("DOCKER-USER"), "{changes}");
-        assert!(changes.contains("-X DOCKER\n"), "{changes}");
-    }
+/// Empty if the rule has none.
+fn target<'a>(rule: &[&'a str]) -> &'a str {
+    let jump = rule.windows(2).rfind(|pair| matches!(pair[0], "-j" | "-g"));
+    jump.map_or("", |pair| pair[1])
 }
+
+#[cfg(test)]
+mod tests;
