@@ -24,6 +24,7 @@ fn flags_and_the_proxy_come_along_and_a_conflict_about_private_ports_blocks() {
         said.contains("https-proxy") && !said.contains(":3128"),
         "{said}"
     );
+    assert!(said.contains("default-ulimit"), "{said}");
     let proxy = host.docker("-H tcp://127.0.0.1:2375 info -f {{.HTTPSProxy}}");
     assert_eq!(proxy, "http://127.0.0.1:3128\n");
     assert_eq!(

@@ -49,7 +49,9 @@ pub(crate) fn survey(migration: &mut Migration, dockerd: &Api, skep: &Api) -> Re
     let answer = migration
         .skepd
         .validate_with(VARIABLE, serde_json::to_string(&settings).map_err(invalid)?)?;
-    let Inheritance { flags, lost } = serde_json::from_str(&answer).map_err(invalid)?;
+    let Inheritance { mut flags, lost } = serde_json::from_str(&answer).map_err(invalid)?;
+    let version = dockerd.get("/version")?;
+    keep_open_file_limit(&mut flags, version["Version"].as_str().unwrap_or_default());
     let mut found = exposure(dockerd, skep, &flags)?;
     for (name, why) in lost {
         let what = format!("Docker's setting {name} is not migrated: {why}.");
@@ -62,6 +64,7 @@ pub(crate) fn survey(migration: &mut Migration, dockerd: &Api, skep: &Api) -> Re
         .iter()
         .filter_map(|it| it.trim_start_matches('-').split('=').next())
         .collect();
+    names.sort_unstable();
     names.dedup();
     if !names.is_empty() {
         let (names, file) = (names.join(", "), migration.skep.join(FILE));
@@ -72,6 +75,16 @@ pub(crate) fn survey(migration: &mut Migration, dockerd: &Api, skep: &Api) -> Re
     }
     migration.flags = flags;
     Ok(found)
+}
+
+/// Before release 29, Docker's packages gave containers at least this limit. Under skep's unit they would get 1,024.
+fn keep_open_file_limit(flags: &mut Vec<String>, docker_version: &str) {
+    const FLAG: &str = "--default-ulimit=nofile=";
+    let major = docker_version.split('.').next().unwrap_or_default();
+    let is_before_29 = major.parse().is_ok_and(|major: u32| major < 29);
+    if is_before_29 && !flags.iter().any(|flag| flag.starts_with(FLAG)) {
+        flags.push(format!("{FLAG}1048576"));
+    }
 }
 
 pub(crate) fn step(skep: &Path, flags: &[String]) -> Result<Step> {
@@ -104,4 +117,26 @@ fn exposure(dockerd: &Api, skep: &Api, flags: &[String]) -> Result<Vec<Finding>>
         }
     }
     Ok(found)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_open_file_limit_of_docker_before_29_is_kept_unless_one_is_set() {
+        for (version, given, expected) in [
+            ("20.10.24+dfsg1", "", "--default-ulimit=nofile=1048576"),
+            (
+                "28.5.2",
+                "--default-ulimit=nofile=9",
+                "--default-ulimit=nofile=9",
+            ),
+            ("29.0.0", "", ""),
+        ] {
+            let mut flags = given.split_whitespace().map(str::to_owned).collect();
+            keep_open_file_limit(&mut flags, version);
+            assert_eq!(flags.join(" "), expected, "{version}");
+        }
+    }
 }

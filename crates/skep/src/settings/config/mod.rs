@@ -151,7 +151,11 @@ impl Config {
     fn load_over(flags: &FlagValues, inherited: &FlagValues) -> Result<Self, ConfigError> {
         let mut settings = file::merge(flags, file::DEFAULT_FILES.map(Path::new))?;
         for name in inherited.names().filter(|it| *it != "host") {
-            if !settings.given.names().any(|it| it == name) {
+            if name == "default-ulimit" {
+                // Each limit is a setting of its own, and its last value counts.
+                let limits = [inherited.list(name), settings.given.list(name)].concat();
+                settings.given.set(name, limits);
+            } else if !settings.given.names().any(|it| it == name) {
                 settings.given.set(name, inherited.list(name));
             }
         }

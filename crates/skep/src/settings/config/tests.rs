@@ -177,3 +177,19 @@ fn bad_values_are_refused_by_flag() {
         "{refusal}"
     );
 }
+
+#[test]
+fn an_inherited_ulimit_applies_unless_the_daemon_sets_the_same_one() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("daemon.json");
+    std::fs::write(&file, "{}").unwrap();
+    let inherited = "--default-ulimit=nofile=9\n--default-ulimit=core=9\n";
+    std::fs::write(dir.path().join(skep_adopt::settings::FILE), inherited).unwrap();
+    let own = [
+        format!("--config-file={}", file.display()),
+        "--default-ulimit=core=1".to_owned(),
+    ];
+    let config = Config::load_with_inherited(&FlagValues::parse(&own).unwrap(), dir.path());
+    let limits = config.unwrap().engine.default_ulimits;
+    assert_eq!((limits["nofile"], limits["core"]), ((9, 9), (1, 1)));
+}
