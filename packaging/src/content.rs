@@ -34,6 +34,14 @@ pub struct Item {
     pub content: Content,
 }
 
+impl Item {
+    /// Whether an upgrade keeps the administrator's changes to it.
+    #[must_use]
+    pub fn is_configuration(&self) -> bool {
+        self.path.starts_with("etc/") && matches!(self.content, Content::File(_))
+    }
+}
+
 fn item(path: impl Into<String>, content: Content) -> Item {
     let path = path.into();
     Item { path, content }
@@ -50,6 +58,10 @@ pub fn skep(program: &Program, notices: &[u8], family: Family) -> Result<Vec<Ite
     let mut items = vec![
         item("usr/bin/skep", Content::Program(program.bytes.clone())),
         item("etc/skep", Content::Folder),
+        text(
+            "etc/needrestart/conf.d/skep.conf",
+            file("needrestart.conf")?,
+        ),
         text(format!("{UNITS}/skep.service"), file("skep.service")?),
         text(format!("{UNITS}/skep.socket"), file("skep.socket")?),
         text("usr/lib/sysctl.d/50-skep.conf", file("sysctl.conf")?),

@@ -59,6 +59,16 @@ fn control(about: &About, machine: &str, items: &[Item], level: u32) -> Result<V
             Content::File(sums(items).into_bytes()),
         ),
     ];
+    let configuration = items.iter().filter(|item| item.is_configuration());
+    let conffiles: Vec<String> = configuration
+        .map(|item| format!("/{}\n", item.path))
+        .collect();
+    if !conffiles.is_empty() {
+        files.push((
+            "conffiles".to_owned(),
+            Content::File(conffiles.concat().into_bytes()),
+        ));
+    }
     for name in ["postinst", "prerm", "postrm"] {
         if let Some(script) = script_for(about.name, name)? {
             files.push((name.to_owned(), Content::Program(script.into_bytes())));

@@ -52,6 +52,7 @@ pub fn write(
 
 fn add(builder: &mut PackageBuilder, item: Item) -> Result<()> {
     let path = format!("/{}", item.path);
+    let is_configuration = item.is_configuration();
     match item.content {
         Content::Folder => builder.with_dir_entry(FileOptions::dir(path).permissions(0o755))?,
         Content::Link(target) => builder.with_symlink(FileOptions::symlink(path, target))?,
@@ -60,7 +61,9 @@ fn add(builder: &mut PackageBuilder, item: Item) -> Result<()> {
         }
         Content::File(bytes) => {
             let mut options = FileOptions::new(path.as_str()).permissions(0o644);
-            if path.starts_with("/usr/share/licenses/") {
+            if is_configuration {
+                options = options.config().noreplace();
+            } else if path.starts_with("/usr/share/licenses/") {
                 options = options.license();
             } else if path.starts_with("/usr/share/doc/") || path.starts_with("/usr/share/man/") {
                 options = options.doc();

@@ -64,7 +64,10 @@ fn packages_have_what_a_server_needs_and_their_program_runs() {
     said(Command::new("dpkg-deb").arg("-x").arg(deb).arg(&root));
     let control = temp.path().join("control");
     said(Command::new("dpkg-deb").arg("-e").arg(deb).arg(&control));
+    let conffiles = std::fs::read_to_string(control.join("conffiles")).unwrap();
+    assert_eq!(conffiles, "/etc/needrestart/conf.d/skep.conf\n");
     for path in [
+        "etc/needrestart/conf.d/skep.conf",
         "usr/lib/systemd/system/skep.service",
         "usr/lib/systemd/system/skep.socket",
         "usr/lib/sysctl.d/50-skep.conf",

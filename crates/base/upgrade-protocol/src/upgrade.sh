@@ -173,7 +173,7 @@ install_package() {
     deb)
         # unattended-upgrades may hold the lock.
         end=$(($(seconds) + 60))
-        until said=$(LC_ALL=C timeout 300 dpkg -i "$dir/staged" 2>&1); do
+        until said=$(LC_ALL=C timeout 300 dpkg -i --force-confold "$dir/staged" 2>&1); do
             case $said in *"locked by another process"*) [ "$(seconds)" -lt "$end" ] && sleep 2 && continue ;; esac
             fail "$said"
         done

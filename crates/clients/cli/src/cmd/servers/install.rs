@@ -13,6 +13,7 @@ const SCRIPT: &str = include_str!("setup.sh");
 const SYSCTL: &str = include_str!("../../../../../../packaging/files/sysctl.conf");
 const SOCKET: &str = include_str!("../../../../../../packaging/files/skep.socket");
 const SERVICE: &str = include_str!("../../../../../../packaging/files/skep.service");
+const NEEDRESTART: &str = include_str!("../../../../../../packaging/files/needrestart.conf");
 
 /// What the script has found on a server, as lines of `key=value`.
 pub(super) struct Facts(String);
@@ -61,7 +62,7 @@ pub(super) async fn ensure_daemon(server: &Server, matches: &Matches) -> Result<
         server
             .run(
                 SCRIPT,
-                &["install", &digest, SYSCTL, SOCKET, SERVICE],
+                &["install", &digest, SYSCTL, SOCKET, SERVICE, NEEDRESTART],
                 Some(program),
             )
             .await?;

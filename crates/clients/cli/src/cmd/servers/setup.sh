@@ -31,7 +31,7 @@ facts)
     fi
     if grep -qsx dockerd /proc/[0-9]*/comm; then echo docker=running; elif has dockerd; then echo docker=installed; fi
     ;;
-install) # DIGEST SYSCTL SOCKET SERVICE, with the program as input. The paths are those of the packages.
+install) # DIGEST SYSCTL SOCKET SERVICE NEEDRESTART, with the program as input. The paths are those of the packages.
     trap 'rm -f /usr/bin/skep.new' EXIT
     cat >/usr/bin/skep.new
     echo "$1  /usr/bin/skep.new" | sha256sum -c >/dev/null
@@ -41,10 +41,11 @@ install) # DIGEST SYSCTL SOCKET SERVICE, with the program as input. The paths ar
     mv /usr/bin/skep.new /usr/bin/skep
     has docker || ln -s skep /usr/bin/docker
     getent group docker >/dev/null || groupadd --system docker
-    mkdir -p /etc/skep /usr/lib/sysctl.d /usr/lib/systemd/system
+    mkdir -p /etc/skep /etc/needrestart/conf.d /usr/lib/sysctl.d /usr/lib/systemd/system
     printf %s "$2" >/usr/lib/sysctl.d/50-skep.conf
     printf %s "$3" >/usr/lib/systemd/system/skep.socket
     printf %s "$4" >/usr/lib/systemd/system/skep.service
+    printf %s "$5" >/etc/needrestart/conf.d/skep.conf
     /usr/lib/systemd/systemd-sysctl 50-skep.conf >/dev/null 2>&1 || true
     sync -f /usr/lib/systemd/system
     ;;
