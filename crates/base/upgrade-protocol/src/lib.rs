@@ -81,3 +81,13 @@ pub async fn digest_of(path: &Path) -> io::Result<String> {
     })
     .await?
 }
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn rpm_is_told_that_the_package_has_no_signature() {
+        let mut lines = include_str!("upgrade.sh").lines();
+        let install = lines.find(|line| line.contains(" rpm -U ")).unwrap();
+        assert!(install.contains(" --nosignature "), "{install}");
+    }
+}

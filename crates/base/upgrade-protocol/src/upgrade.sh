@@ -178,7 +178,8 @@ install_package() {
             fail "$said"
         done
         ;;
-    rpm) timeout 300 rpm -U --replacepkgs --oldpackage --nodeps "$dir/staged" ;;
+    # RPM 6 refuses unsigned packages. The signature of a release is beside its files, and `stage` has checked the digest.
+    rpm) timeout 300 rpm -U --nosignature --replacepkgs --oldpackage --nodeps "$dir/staged" ;;
     archive) mkdir -p "$dir/tree" && cd "$dir/tree" && tar -xzf ../staged --strip-components 1 && timeout 300 ./install.sh ;;
     esac
 }
