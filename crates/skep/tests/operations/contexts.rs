@@ -81,6 +81,7 @@ fn setup_prints_the_unlock_key_and_keeps_the_context_of_another_swarm() {
         "was not started by systemd",
     );
     let created = run(&format!("{init} --autolock")).ok();
+    assert_has(&created, "To switch back: skep context use default");
     let (before_context, _) = created.split_once("Current context").unwrap();
     assert_has(before_context, &run("skep swarm unlock-key -q").ok());
     assert_has(

@@ -134,9 +134,18 @@ pub(super) async fn update(
 
 pub(super) fn activate(context: &Context, stored: &StoredContext) -> Result<(), CliError> {
     let mut config = context.config_file();
+    let previous = config
+        .text("currentContext")
+        .unwrap_or("default")
+        .to_owned();
     config.set("currentContext", Some(stored.name.as_str().into()));
     config.save()?;
     println!("Current context is now {:?}", stored.name);
+    if previous != stored.name {
+        println!(
+            "Docker's CLI shares it, so `docker` commands now reach the swarm too. To switch back: skep context use {previous}"
+        );
+    }
     for variable in ["DOCKER_HOST", "DOCKER_CONTEXT"]
         .into_iter()
         .filter(|it| env(it).is_some())
