@@ -311,3 +311,22 @@ fn a_version_that_only_compose_accepts_is_read_as_compose() {
         );
     }
 }
+
+#[test]
+fn only_the_specification_has_days_and_weeks() {
+    let file = |period: &str| format!("services: {{a: {{image: x, stop_grace_period: {period}}}}}");
+    for (period, hours) in [("1d", 24), ("1w1.5d2h", 206), ("60m1d", 25)] {
+        let container = container(&[("compose.yml", &file(period))]);
+        assert_eq!(container["StopGracePeriod"], hours * 3_600_000_000_000_i64);
+    }
+    for wrong in [file("d"), format!("version: '3'\n{}", file("1d"))] {
+        let options = LoadOptions {
+            dialect: wrong
+                .contains("version")
+                .then_some(Dialect::Docker { exact: true }),
+            ..LoadOptions::default()
+        };
+        let error = loaded(&[("compose.yml", &wrong)], options).unwrap_err();
+        assert!(error.contains("format 'duration'"), "{error}");
+    }
+}

@@ -11,8 +11,9 @@ use self::docker_order::order;
 use super::dialect::Dialect;
 use super::load::StackFile;
 use super::long_forms::scalar_text;
+use crate::compose::durations::parse_with_days;
 use crate::error::CliError;
-use crate::grammar::{parse_bytes, parse_duration};
+use crate::grammar::parse_bytes;
 use crate::output::go_duration;
 
 pub(crate) fn print(loaded: &StackFile) -> Result<String, CliError> {
@@ -98,7 +99,7 @@ fn resolve_values(service: &mut Value, loaded: &StackFile) -> Result<(), CliErro
         "/deploy/restart_policy/window",
     ] {
         if let Some(value) = service.pointer_mut(pointer)
-            && let Some(nanos) = value.as_str().and_then(|text| parse_duration(text).ok())
+            && let Some(nanos) = value.as_str().and_then(|text| parse_with_days(text).ok())
         {
             *value = go_duration(nanos).into();
         }

@@ -9,6 +9,7 @@ use super::{
     MapOrNull, Number, Octal, OneOf, Options, Pairs, Ratio, Shape, Text, TextOrAny, TextOrEntries,
     TextOrList, TextOrMap, TextOrNull, Texts, Tmpfs, check_map, must_be,
 };
+use crate::compose::durations::parse_with_days;
 use crate::error::CliError;
 use crate::grammar::parse_duration;
 
@@ -34,7 +35,7 @@ fn fits(value: &Value, at: &str, shape: Shape, rules: SectionRules<'_>) -> Resul
         // An entry of `networks` can have a name only.
         _ if value.is_null() => rules.is_compose || matches!(shape, MapOrNull(_) | TextOrNull),
         Text | TextOrNull => value.is_string(),
-        Duration => is_duration(value, at)?,
+        Duration => is_duration(value, at, rules)?,
         OneOf(words) => is_one_of(value, at, words)?,
         Flag => value.is_boolean(),
         Integer => value.is_i64() || value.is_u64(),
@@ -70,8 +71,13 @@ fn fits(value: &Value, at: &str, shape: Shape, rules: SectionRules<'_>) -> Resul
     })
 }
 
-fn is_duration(value: &Value, at: &str) -> Result<bool, CliError> {
-    match value.as_str().map(parse_duration) {
+fn is_duration(value: &Value, at: &str, rules: SectionRules<'_>) -> Result<bool, CliError> {
+    let parse = if rules.is_compose {
+        parse_with_days
+    } else {
+        parse_duration
+    };
+    match value.as_str().map(parse) {
         Some(Err(_)) => Err(CliError::new(format!(
             "{at} Does not match format 'duration'"
         ))),
