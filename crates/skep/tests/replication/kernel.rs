@@ -23,7 +23,7 @@ fn start_without_fuse(host: &mut Host, flags: &[&str]) -> anyhow::Result<()> {
 }
 
 /// Gives the daemon a mount namespace with this mount.
-fn run_after(host: &mut Host, mount: &str) -> std::io::Result<()> {
+pub(super) fn run_after(host: &mut Host, mount: &str) -> std::io::Result<()> {
     let hide = format!(r#"{mount} && exec "$0" "$@""#);
     host.program = host.dir.join("restricted");
     let script = format!(

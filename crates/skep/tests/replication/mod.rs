@@ -8,6 +8,7 @@ mod failed_replica;
 mod fencing;
 mod group;
 mod kernel;
+mod mirror;
 mod nodes;
 mod postgres;
 mod risks;

@@ -1,13 +1,16 @@
-//! Stops the process that serves the image of a synchronous volume. It holds a lock on the image until it exits.
+//! Isolates and stops the process that serves the image of a synchronous volume. It holds a lock on the image until it exits.
 
 use std::fs::{File, TryLockError};
 use std::io;
+use std::os::fd::AsFd as _;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use rustix::mount::{MountPropagationFlags, UnmountFlags, mount_change, unmount};
 use skep_backoff::Backoff;
 
 use crate::helper_process;
+use crate::sys::privilege;
 
 /// The program's first argument for this role. The second is the image.
 pub const ROLE: &str = "volume-mirror";
@@ -19,6 +22,26 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 #[must_use]
 pub fn is_supported() -> bool {
     File::open(FUSE_DEVICE).is_ok()
+}
+
+/// Moves this process, which must have one thread, into an empty mount namespace. Paths resolve as before.
+///
+/// The last process of a namespace unmounts its file systems, before its own files are closed. A mirror would then
+/// wait forever for its own answer, and so would every `sync` on the machine.
+pub fn leave_mount_namespace() -> io::Result<()> {
+    let root = File::open("/")?;
+    let namespace = File::open("/proc/self/ns/mnt")?;
+    privilege::unshare(libc::CLONE_NEWNS)?;
+    // Private first, or the unmount would reach the host.
+    let private = MountPropagationFlags::PRIVATE | MountPropagationFlags::REC;
+    let emptied = mount_change("/", private).and_then(|()| unmount("/", UnmountFlags::DETACH));
+    if emptied.is_err() {
+        // As in a chroot. Copies of the mounts would keep other volumes from being unmounted.
+        privilege::enter_namespaces(namespace.as_fd(), libc::CLONE_NEWNS)?;
+    }
+    // A root directory does not keep its namespace alive. `kill` recognises the mirror by the paths below it.
+    rustix::process::fchdir(&root)?;
+    Ok(rustix::process::chroot(".")?)
 }
 
 /// When this succeeds, no mirror writes to the image. All I/O on its loop device fails, also flushes that were waiting.

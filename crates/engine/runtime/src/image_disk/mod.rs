@@ -4,7 +4,7 @@
 //! - `ext4`: freezes, shuts down and grows a mounted file system.
 //! - `mounting`: mounts an image so that no second file system of it lives on elsewhere.
 //! - `holders`: processes that have a file system mounted, wherever that is.
-//! - [`mirror_process`]: stops the process in front of the image of a synchronous volume.
+//! - [`mirror_process`]: isolates and stops the process in front of the image of a synchronous volume.
 //! - [`watchdog`]: the process that fences an image when its lease expires.
 //! - [`written`]: which blocks of a loop device were written.
 

@@ -14,6 +14,7 @@ use parking_lot::RwLock;
 use rustix::fs::OFlags;
 use rustix::mm::{MlockAllFlags, mlockall};
 use skep_blocks::Ranges;
+use skep_runtime::image_disk::mirror_process;
 
 use crate::file_system::ImageFile;
 use crate::protocol::{Connection, Request};
@@ -47,6 +48,7 @@ pub fn main(image: &Path) -> ExitCode {
 }
 
 fn run(path: &Path) -> io::Result<()> {
+    mirror_process::leave_mount_namespace()?;
     let image = File::options().read(true).write(true).open(path)?;
     image.lock()?;
     // Writes to the page cache would wait for the writeback that they are part of.
