@@ -5,6 +5,10 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 use skep_objects::problems::{Level, Problem, Subject, Symptom};
 
+/// Discord refuses more characters than this, which is the lowest limit among the chats.
+const MAX_CHAT_BYTES: usize = 2000;
+const SEE_DOCTOR: &str = "`skep swarm doctor` lists all problems";
+
 /// The alerts that were sent and are not resolved yet.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub struct Firing(BTreeSet<Alert>);
@@ -98,9 +102,22 @@ impl Changes {
         lines.join("\n")
     }
 
+    /// For a receiver that has refused [`Self::text`]. It has nothing that users or containers wrote.
+    pub fn summary(&self) -> String {
+        format!(
+            "⚠️ An alert was refused. New problems: {}, resolved: {}. {SEE_DOCTOR}",
+            self.begun.len(),
+            self.over.len()
+        )
+    }
+
     /// For the webhook: chats show `text` or `content`, programs read the rest.
-    pub fn message(&self) -> Value {
-        let text = self.text();
+    pub fn message(&self, mut text: String) -> Value {
+        if text.len() > MAX_CHAT_BYTES {
+            let end = format!("…\n{SEE_DOCTOR}");
+            text.truncate(text.floor_char_boundary(MAX_CHAT_BYTES - end.len()));
+            text += &end;
+        }
         json!({ "text": text, "content": text, "problems": self.begun, "over": self.over })
     }
 }
@@ -124,7 +141,7 @@ mod tests {
     fn each_problem_is_sent_once_and_once_more_when_it_is_resolved() {
         let web = problem(Level::Bad, "services", &["web"]);
         let (changes, firing) = Firing::default().compare(std::slice::from_ref(&web));
-        assert_eq!(changes.message()["text"], "❌ web is wrong: it broke");
+        assert_eq!(changes.text(), "❌ web is wrong: it broke");
         let odd = problem(Level::Odd, "services", &["slow"]);
         assert!(firing.compare(&[web, odd]).0.is_empty());
         // Another one has it for the same reason.
@@ -133,10 +150,25 @@ mod tests {
         assert_eq!((changes.begun.len(), changes.over.len()), (1, 0));
         let (changes, firing) = firing.compare(&[]);
         assert_eq!(
-            changes.message()["text"],
+            changes.text(),
             "✅ the problem of db is resolved\n✅ the problem of web is resolved"
         );
         assert_eq!(firing, Firing::default());
+    }
+
+    #[test]
+    fn a_large_outage_fits_into_a_chat_message_and_programs_get_all_of_it() {
+        let problems: Vec<Problem> = (0..200)
+            .map(|number| problem(Level::Bad, "services", &[&format!("web{number}")]))
+            .collect();
+        let (changes, _) = Firing::default().compare(&problems);
+        let message = changes.message(changes.text());
+        for key in ["text", "content"] {
+            let text = message[key].as_str().unwrap();
+            assert!(text.chars().count() <= 2000, "{text}");
+            assert!(text.starts_with("❌ web0 ") && text.ends_with(SEE_DOCTOR));
+        }
+        assert_eq!(message["problems"].as_array().unwrap().len(), 200);
     }
 
     #[test]

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use lettre::transport::smtp;
+use serde_json::Value;
 use skep_manager::support::{labels_of_swarm, newest_secret};
 use skep_objects::swarmkit::Secret;
 use skep_objects::{ALERT_EMAIL_LABEL, SMTP_SECRET_LABEL, WEBHOOK_LABEL};
@@ -37,6 +39,8 @@ pub(crate) enum SendError {
     Refused(u16),
     #[error("e-mail cannot be sent: {0}")]
     Email(String),
+    #[error("e-mail cannot be sent: {0}")]
+    EmailRefused(String),
 }
 
 impl Channel {
@@ -74,14 +78,49 @@ impl Channel {
 impl Destination {
     /// Invalid settings fail also without changes, so that the doctor shows them before an alert is due.
     pub async fn send(&self, changes: &Changes, proxy: &HttpProxy) -> Result<(), SendError> {
+        if changes.is_empty() && !matches!(self, Self::InvalidEmail(_)) {
+            return Ok(());
+        }
+        match self.deliver(changes.text(), changes, proxy).await {
+            // Each retry has all unsent changes, so one that is never accepted would block the later ones.
+            Err(error) if error.is_permanent() => {
+                self.deliver(changes.summary(), &Changes::default(), proxy)
+                    .await?;
+                tracing::warn!(%error, "an alert was refused, and a summary was sent instead");
+                Ok(())
+            }
+            sent => sent,
+        }
+    }
+
+    pub async fn deliver(
+        &self,
+        text: String,
+        changes: &Changes,
+        proxy: &HttpProxy,
+    ) -> Result<(), SendError> {
         match self {
             Self::InvalidEmail(why) => Err(SendError::Email((*why).to_owned())),
-            _ if changes.is_empty() => Ok(()),
-            Self::Webhook(url) => post(url, changes, proxy).await,
-            Self::Email(mailer) => {
-                let sent = mailer.send(changes.text()).await;
-                sent.map_err(|error| SendError::Email(error.to_string()))
-            }
+            Self::Webhook(url) => post(url, &changes.message(text), proxy).await,
+            Self::Email(mailer) => mailer.send(text).await.map_err(|error| {
+                let smtp = error.downcast_ref::<smtp::Error>();
+                if smtp.is_some_and(smtp::Error::is_permanent) {
+                    SendError::EmailRefused(error.to_string())
+                } else {
+                    SendError::Email(error.to_string())
+                }
+            }),
+        }
+    }
+}
+
+impl SendError {
+    /// Whether the receiver would refuse the same message again.
+    fn is_permanent(&self) -> bool {
+        match self {
+            Self::Refused(408 | 429) | Self::Unreachable(_) | Self::Email(_) => false,
+            Self::Refused(status) => (400..500).contains(status),
+            Self::EmailRefused(_) => true,
         }
     }
 }
@@ -98,13 +137,67 @@ pub(crate) fn smtp_secret(view: &View) -> Option<&Secret> {
 }
 
 /// A client has all CAs of the system in memory, so each of these rare requests gets its own.
-async fn post(url: &str, changes: &Changes, proxy: &HttpProxy) -> Result<(), SendError> {
+async fn post(url: &str, message: &Value, proxy: &HttpProxy) -> Result<(), SendError> {
     let client =
         skep_web::client(Some(proxy()?), WEBHOOK_TIMEOUT).map_err(SendError::Unreachable)?;
     let request = client.post(url).header("content-type", "application/json");
-    let response = request.body(changes.message().to_string()).send().await?;
+    let response = request.body(message.to_string()).send().await?;
     match response.status() {
         status if status.is_success() => Ok(()),
         status => Err(SendError::Refused(status.as_u16())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+    use std::net::TcpListener;
+    use std::sync::mpsc;
+
+    use skep_objects::problems::{Level, Problem, Subject};
+
+    use super::*;
+    use crate::alerts::Firing;
+
+    /// A webhook that answers with these statuses, and the bodies that it receives.
+    fn webhook(statuses: &'static [u16]) -> (Destination, mpsc::Receiver<String>) {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = format!("http://{}/", listener.local_addr().unwrap());
+        let (sender, bodies) = mpsc::channel();
+        std::thread::spawn(move || {
+            for status in statuses {
+                let mut stream = BufReader::new(listener.accept().unwrap().0);
+                let lines = stream.by_ref().lines().map(Result::unwrap);
+                let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
+                let length = head
+                    .iter()
+                    .find_map(|line| line.strip_prefix("content-length: "));
+                let mut body = vec![0; length.unwrap().parse().unwrap()];
+                stream.read_exact(&mut body).unwrap();
+                sender.send(String::from_utf8(body).unwrap()).unwrap();
+                let answer = format!("HTTP/1.1 {status} X\r\ncontent-length: 0\r\n\r\n");
+                stream.get_mut().write_all(answer.as_bytes()).unwrap();
+            }
+        });
+        (Destination::Webhook(url), bodies)
+    }
+
+    #[tokio::test]
+    async fn only_an_alert_that_is_refused_for_good_is_replaced_by_a_summary() {
+        let (changes, _) = Firing::default().compare(&[Problem {
+            level: Level::Bad,
+            text: "web is wrong".to_owned(),
+            about: vec![Subject::new("services", "web", "web")],
+            ..Problem::default()
+        }]);
+        let proxy: HttpProxy = Box::new(|| Ok(reqwest::Proxy::custom(|_| None::<String>)));
+        let (destination, bodies) = webhook(&[429, 503, 404, 404, 400, 200]);
+        for (requests, is_delivered) in [(1, false), (1, false), (2, false), (2, true)] {
+            let sent = destination.send(&changes, &proxy).await;
+            let received: Vec<String> = bodies.try_iter().collect();
+            assert_eq!((received.len(), sent.is_ok()), (requests, is_delivered));
+            assert!(received[0].contains("web is wrong"));
+            assert!(received[1..].iter().all(|body| !body.contains("web")));
+        }
     }
 }

@@ -37,6 +37,8 @@ enum Source<'a> {
 /// The last attempt to send, if it failed.
 struct Failure {
     destination: Destination,
+    /// The state that it would have led to. A further change does not wait for `retry_at`.
+    firing: Firing,
     retry_at: Instant,
     _degradation: Option<Degradation>,
 }
@@ -126,14 +128,14 @@ impl Alerts {
                 Source::Manager(manager) => (lost_quorum(manager, &mut leaderless), None),
             };
             let problems = reported.keep(problems, Instant::now());
+            let before = firing.get_or_insert_with(|| Firing::of_previous_leader(&problems));
+            let (changes, now) = before.compare(&problems);
             if failure
                 .as_ref()
-                .is_some_and(|it| Instant::now() < it.retry_at)
+                .is_some_and(|failed| failed.firing == now && Instant::now() < failed.retry_at)
             {
                 continue;
             }
-            let before = firing.get_or_insert_with(|| Firing::of_previous_leader(&problems));
-            let (changes, now) = before.compare(&problems);
             // The next attempt sends the changes that there are by then.
             if let Err(error) = destination.send(&changes, &self.0).await {
                 if !changes.is_empty() {
@@ -141,6 +143,7 @@ impl Alerts {
                 }
                 failure = Some(Failure {
                     destination,
+                    firing: now,
                     retry_at: Instant::now() + backoff.next_delay(),
                     _degradation: status.map(|it| it.degrade(error.to_string())),
                 });
