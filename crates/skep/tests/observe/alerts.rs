@@ -7,10 +7,15 @@ use skep_testkit::{ChildGuard, Cluster, Host, eventually, eventually_within};
 
 use crate::command_line::words;
 
-/// Prints the sender, the recipients and the text of each message. It has no STARTTLS.
+/// Prints the client's greeting, the sender, the recipients and the text of each message. It has no STARTTLS.
 const SERVER: &str = "
 import asyncore, email, smtpd
+class Channel(smtpd.SMTPChannel):
+    def smtp_EHLO(self, name):
+        print('EHLO', name, flush=True)
+        super().smtp_EHLO(name)
 class Server(smtpd.SMTPServer):
+    channel_class = Channel
     def process_message(self, peer, sender, to, data, **options):
         text = email.message_from_bytes(data).get_payload(decode=True).decode()
         print(sender, '>', *to, text, flush=True)
@@ -69,6 +74,7 @@ fn email_needs_tls_by_default_and_is_sent_although_the_webhook_fails() {
     });
     send_to(client, "smtp+insecure", server);
     let mail = await_mail(server, "host5");
+    assert!(mail.contains("EHLO host1\n"), "{mail}");
     assert!(
         mail.contains("a@example.com > a@example.com b@example.com ❌"),
         "{mail}"

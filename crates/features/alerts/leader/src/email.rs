@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use lettre::message::{Mailbox, Mailboxes, header::ContentType};
 use lettre::transport::smtp::authentication::Credentials;
+use lettre::transport::smtp::extension::ClientId;
 use lettre::{Message, SmtpTransport, Transport as _};
 use skep_objects::{ALERT_EMAIL_LABEL, SMTP_FROM_LABEL, SMTP_SECRET_LABEL, SMTP_SERVER_LABEL};
 use skep_supervisor::ServiceError;
@@ -83,6 +84,7 @@ impl Mailer {
         // One closed mailbox must not keep the alert from the others.
         let mut transport = SmtpTransport::from_url(&self.url)?
             .allow_partial_recipients(true)
+            .hello_name(host_name())
             .timeout(Some(SOCKET_TIMEOUT));
         if let Some(credentials) = self.credentials {
             transport = transport.credentials(credentials);
@@ -90,6 +92,12 @@ impl Mailer {
         transport.build().send(&message.body(text)?)?;
         Ok(())
     }
+}
+
+/// Relays such as Google's refuse lettre's default, `[127.0.0.1]`.
+fn host_name() -> ClientId {
+    let system = rustix::system::uname();
+    ClientId::Domain(system.nodename().to_string_lossy().into_owned())
 }
 
 fn credentials(secret: &[u8]) -> Option<Credentials> {
