@@ -7,7 +7,7 @@ import { WEBHOOK_LABEL } from "./label-table.js";
 import { effects } from "./actions.js";
 import { get, post } from "./api.js";
 import { invalidate } from "./cache.js";
-import { attempt, openDialog } from "./dialog.js";
+import { attempt, notify, openDialog } from "./dialog.js";
 import { h } from "./dom.js";
 import { shellQuote } from "./format.js";
 import { formField, setUi, ui } from "./ui.js";
@@ -56,8 +56,9 @@ export const setWebhook = () =>
       act: async () => {
         const { [WEBHOOK_LABEL]: _, ...labels } = spec.Labels ?? {};
         if (address()) labels[WEBHOOK_LABEL] = address();
-        await post(`/swarm/update?version=${version.Index}`, { ...spec, Labels: labels });
+        const answer = await post(`/swarm/update?version=${version.Index}`, { ...spec, Labels: labels });
         invalidate("/swarm");
+        for (const warning of answer?.Warnings ?? []) notify(warning, "bad");
         return address() ? "Alerts enabled." : "Alerts disabled.";
       },
     });

@@ -51,10 +51,13 @@ fn await_mail(host: &Host, wanted: &str) -> String {
     })
 }
 
-fn send_to(client: &Host, scheme: &str, server: &Host) {
+/// Returns the warnings.
+fn send_to(client: &Host, scheme: &str, server: &Host) -> String {
     let url = format!("--smtp-server={scheme}://{}:2525", server.address);
     let to = "--alert-email=a@example.com,b@example.com";
-    client.skep(&["swarm", "update", to, &url]).ok();
+    let output = client.skep(&["swarm", "update", to, &url]);
+    assert_eq!(output.code, 0, "{}", output.stderr);
+    output.stderr
 }
 
 #[test]
@@ -67,12 +70,19 @@ fn email_needs_tls_by_default_and_is_sent_although_the_webhook_fails() {
     let _server = start_server(server);
     // It does not speak HTTP.
     let webhook = format!("--webhook=http://{}:2525/", server.address);
-    client.skep(&["swarm", "update", &webhook]).ok();
-    send_to(client, "smtp", server);
+    let warning = client.skep(&["swarm", "update", &webhook]).stderr;
+    assert!(
+        warning.contains("test alert failed: the webhook"),
+        "{warning}"
+    );
+    let warning = send_to(client, "smtp", server);
+    assert!(warning.contains("STARTTLS"), "{warning}");
     eventually("the doctor says why no e-mail is sent", || {
         containing(client.skep(&words("swarm doctor")).stdout, "STARTTLS")
     });
-    send_to(client, "smtp+insecure", server);
+    // The webhook is unchanged, and is not tested again.
+    assert_eq!(send_to(client, "smtp+insecure", server), "");
+    await_mail(server, "Test message");
     let mail = await_mail(server, "host5");
     assert!(mail.contains("EHLO host1\n"), "{mail}");
     assert!(

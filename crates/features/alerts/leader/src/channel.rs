@@ -1,5 +1,6 @@
 //! The channels of alerts, webhook and e-mail: their settings in the store, and one attempt to send.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use lettre::transport::smtp;
@@ -45,12 +46,20 @@ pub(crate) enum SendError {
 
 impl Channel {
     pub fn destination(self, view: &View) -> Option<Destination> {
-        let labels = labels_of_swarm(view.the_cluster()?)?;
+        self.destination_by(labels_of_swarm(view.the_cluster()?)?, view)
+    }
+
+    /// By these labels of the swarm, which the view need not have yet.
+    pub fn destination_by(
+        self,
+        labels: &BTreeMap<String, String>,
+        view: &View,
+    ) -> Option<Destination> {
         let setting = |name: &str| labels.get(name).filter(|it| !it.is_empty());
         match self {
             Self::Webhook => setting(WEBHOOK_LABEL).cloned().map(Destination::Webhook),
             Self::Email => setting(ALERT_EMAIL_LABEL).map(|_| {
-                let secret = smtp_secret(view).and_then(|it| it.spec.as_ref());
+                let secret = secret_by(labels, view).and_then(|it| it.spec.as_ref());
                 match Mailer::new(labels, secret.map(|it| it.data.as_slice())) {
                     Ok(mailer) => Destination::Email(Box::new(mailer)),
                     Err(why) => Destination::InvalidEmail(why),
@@ -132,8 +141,11 @@ impl From<reqwest::Error> for SendError {
 }
 
 pub(crate) fn smtp_secret(view: &View) -> Option<&Secret> {
-    let name = labels_of_swarm(view.the_cluster()?)?.get(SMTP_SECRET_LABEL)?;
-    newest_secret(view, name.trim())
+    secret_by(labels_of_swarm(view.the_cluster()?)?, view)
+}
+
+fn secret_by<'a>(labels: &BTreeMap<String, String>, view: &'a View) -> Option<&'a Secret> {
+    newest_secret(view, labels.get(SMTP_SECRET_LABEL)?.trim())
 }
 
 /// A client has all CAs of the system in memory, so each of these rare requests gets its own.

@@ -9,6 +9,8 @@ mod email;
 mod quorum;
 mod recent_reports;
 mod service;
+mod test_message;
 
 pub use channel::HttpProxy;
 pub use service::Alerts;
+pub use test_message::test_changed_channels;

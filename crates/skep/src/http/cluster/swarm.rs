@@ -62,7 +62,7 @@ pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
 
 async fn update(mut call: Call) -> Result<Response> {
     let spec: SwarmSpec = call.json().await?;
-    let label_warnings = label_warnings::of(Kind::Swarm, &spec);
+    let mut warnings = label_warnings::of(Kind::Swarm, &spec);
     let index = call.query.version("swarm")?;
     let rotation = proto::KeyRotation {
         worker_join_token: rotates(&call, "rotateWorkerToken")?,
@@ -76,14 +76,23 @@ async fn update(mut call: Call) -> Result<Response> {
     for feature in call.api.features {
         feature.admit_swarm(&call.api, &spec, cluster.spec.as_ref())?;
     }
+    let labels = spec.annotations.clone().unwrap_or_default().labels;
     let request = proto::UpdateClusterRequest {
-        cluster_id: cluster.id,
+        cluster_id: cluster.id.clone(),
         cluster_version: Some(proto::Version { index }),
         spec: Some(spec),
         rotation: Some(rotation),
     };
     ask!(manager, update_cluster, request)?;
-    label_warnings::updated(label_warnings)
+    // The update has succeeded, also if this manager stops now.
+    if let Ok(view) = call.api.swarm.view() {
+        let proxies = call.api.facts.config().engine.registries.proxies.clone();
+        let proxy: skep_alerts::HttpProxy = Box::new(move || proxies.rule());
+        warnings.extend(
+            skep_alerts::test_changed_channels(&view, cluster.labels(), &labels, &proxy).await,
+        );
+    }
+    label_warnings::updated(warnings)
 }
 
 /// A boolean as Go parses it; anything else is refused.
