@@ -356,7 +356,8 @@ fn the_daemon(bench: &Bench) {
     bench.bad("docker -H unix:///nowhere ps", 1);
     bench.bad("docker system nope", 1);
     bench.good("docker system df --format '{{.Type}} {{.TotalCount}}'");
-    bench.good("docker context ls");
+    // Its warning is in each program's own words.
+    bench.good("docker context ls 2>/dev/null");
     bench.good("docker plugin ls");
 }
 

@@ -93,7 +93,7 @@ impl Connection {
             // A daemon with TLS answers a plain HTTP request with a TLS record.
             let is_tls = error.is_parse() && matches!(endpoint, Endpoint::Tcp { tls: None, .. });
             let hint = match is_tls {
-                true => ".\n* Are you trying to connect to a TLS-enabled daemon without TLS?",
+                true => ".\n* The daemon seems to use TLS: add --tlsverify",
                 false => "",
             };
             lost(endpoint, &method, path, &(cause(&error) + hint))

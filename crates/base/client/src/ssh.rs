@@ -127,7 +127,7 @@ impl Streams {
     fn failure(&self, how: &str, told: &str) -> std::io::Error {
         std::io::Error::other(match (&self.docker_arguments, told.trim()) {
             (Some(line), _) => format!(
-                "command [ssh {line}] has exited with {how}, make sure the URL is valid, and Docker 18.09 or later is installed on the remote host: stderr={told}"
+                "command [ssh {line}] has exited with {how}. Check the address, and that the host has the command `docker`: stderr={told}"
             ),
             (None, "") => format!("{}: Connection closed ({how})", self.url),
             (None, told) => format!("{}: {told} ({how})", self.url),

@@ -44,7 +44,9 @@ pub enum ListenError {
     #[error(transparent)]
     Tls(#[from] TlsError),
     /// No sockets were passed.
-    #[error("no sockets found via socket activation: make sure the service was started by systemd")]
+    #[error(
+        "no sockets found via socket activation: fd:// works only under a socket unit of systemd"
+    )]
     NotActivated,
 }
 

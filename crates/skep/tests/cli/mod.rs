@@ -2,7 +2,8 @@
 //! the same requests, texts and exit codes.
 //!
 //! The daemon is a fake one that answers out of `golden/cli/world.json`; it answered Docker's client
-//! 28.2 when the cases were recorded. Cases are in `golden/cli/*.json`, a file a group.
+//! 28.2 when the cases were recorded. Cases are in `golden/cli/*.json`, a file a group. Sentences of advice in
+//! them were replaced by skep's own.
 
 mod fake;
 mod own_name;

@@ -192,7 +192,7 @@ fn a_swarm_refuses_strangers_and_a_host_a_second_swarm() {
     services_that_cannot_be_are_refused(manager);
 
     let leave = "/swarm/leave";
-    let text = "Removing the last manager erases all current state of the swarm.";
+    let text = "leaving deletes the swarm";
     refuses(manager, "POST", leave, &Value::Null, 503, text);
     ask(other, "POST", leave, None, 200);
     ask(manager, "POST", "/swarm/leave?force=1", None, 200);

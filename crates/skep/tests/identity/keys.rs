@@ -198,8 +198,7 @@ fn tokens(lab: &Lab) {
     assert_eq!(said, "This node joined a swarm as a worker.");
     contains(
         &join(&new, &remote).refused(),
-        "This node is already part of a swarm. Use \"docker swarm leave\" to leave this swarm and \
-         join another one.",
+        "This node is already part of a swarm. Run \"docker swarm leave\" first.",
     );
 }
 

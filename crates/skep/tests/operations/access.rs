@@ -131,7 +131,7 @@ fn a_reset_connection_does_not_count_as_a_killed_client(cluster: &Cluster) {
     );
     await_text(host, "touch end; cat reset.log", "exited with 0, but");
     await_text(host, jobs, "0");
-    assert!(!sh(host, "cat reset.log").ok().contains("Docker 18.09"));
+    assert!(!sh(host, "cat reset.log").ok().contains("Check the address"));
 }
 
 /// `service exec db pg_dump >file` must not succeed with half a dump.

@@ -91,7 +91,7 @@ fn a_backup_makes_the_swarm_again_and_its_workers_come_back() {
     );
     let worker = &lab.hosts[1];
     let refused = worker.skep(&["swarm", "backup", "/dev/shm/none"]).refused();
-    assert!(refused.contains("Worker nodes can't be used"), "{refused}");
+    assert!(refused.contains("It is a worker"), "{refused}");
 }
 
 /// Returns the key of the backup.

@@ -112,7 +112,12 @@ fn a_lost_quorum_is_reported(first: &Host, lost: [Ipv4Addr; 2]) -> String {
     // Not before that: a write that the last leader has taken up may be committed after all.
     let create = first.docker(&words("service create -d --name late bb:1 sleep 1000"));
     let refused = create.stderr;
-    assert!(refused.contains("The swarm does not have a leader. It's possible that too few managers are online. Make sure more than half of the managers are online."), "{refused}");
+    assert!(
+        refused.contains(
+            "The swarm does not have a leader. Electing one needs a majority of the managers."
+        ),
+        "{refused}"
+    );
     let volumes = first.skep(&words("volume ls"));
     assert!(
         volumes.code == 0 && volumes.stderr.contains("does not have a leader"),

@@ -67,8 +67,7 @@ async fn what_skep_does_not_do_is_refused_by_name() {
 #[tokio::test]
 async fn a_host_outside_any_swarm_says_so() {
     let world = TestServer::outside_a_swarm().await;
-    let text = "This node is not a swarm manager. Use \"docker swarm init\" or \"docker swarm join\" \
-                to connect this node to swarm and try again.";
+    let text = "This node is not a swarm manager. Create a swarm with \"docker swarm init\", or enter one with \"docker swarm join\".";
     for path in [
         "/nodes",
         "/services",

@@ -170,7 +170,7 @@ fn the_only_manager_answers_about_nodes_as_docker_s_does() {
         400,
         &format!(
             "rpc error: code = FailedPrecondition desc = node {id} is a cluster manager and is \
-            a member of the raft cluster. It must be demoted to worker before removal"
+            a member of the raft cluster. Demote it first"
         ),
     );
 }

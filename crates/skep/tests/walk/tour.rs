@@ -44,7 +44,10 @@ fn make_the_swarm(walk: &Walk) {
         "{join}"
     );
     let again = walk.refused("swarm init");
-    assert!(again.contains("This node is already part of a swarm. Use \"docker swarm leave\" to leave this swarm and join another one."), "{again}");
+    assert!(
+        again.contains("This node is already part of a swarm. Run \"docker swarm leave\" first."),
+        "{again}"
+    );
     let bad = format!(
         "swarm join --token SWMTKN-1-{}-{} {address}:2377",
         "0".repeat(50),
@@ -63,7 +66,10 @@ fn make_the_swarm(walk: &Walk) {
     );
     assert!(walk.docker("info").contains("Is Manager: true"));
     let worker = walk.lab.hosts[1].docker(&["node", "ls"]).refused();
-    assert!(worker.contains("This node is not a swarm manager. Worker nodes can't be used to view or modify cluster state."), "{worker}");
+    assert!(
+        worker.contains("This node is not a swarm manager. It is a worker"),
+        "{worker}"
+    );
     // S101: a worker does not know a network that none of its tasks use.
     let id = walk.docker("network create -d overlay nginx_net");
     assert_eq!(id.len(), 25, "{id}");
@@ -287,10 +293,7 @@ fn leave(walk: Walk) {
     });
     assert_eq!(walk.docker("node rm host3"), "host3");
     let kept = walk.refused("swarm leave");
-    assert!(
-        kept.contains("Removing the last manager erases all current state of the swarm."),
-        "{kept}"
-    );
+    assert!(kept.contains("leaving deletes the swarm"), "{kept}");
     assert_eq!(walk.docker("swarm leave --force"), "Node left the swarm.");
     let Walk {
         mut lab, registry, ..

@@ -123,8 +123,7 @@ impl SwarmNode {
             return given;
         }
         let mut text =
-            "attaching to network failed, make sure your network options are correct and check \
-                        manager logs: context deadline exceeded"
+            "attaching to network failed, the leader's log may say why: context deadline exceeded"
                 .to_owned();
         if let Some(id) = asked {
             // skep's managers answer a repeated request with the cause.

@@ -13,28 +13,19 @@ use super::state::StateError;
 pub enum SwarmError {
     #[error("This node is not part of a swarm")]
     NotMember,
-    #[error(
-        "This node is already part of a swarm. Use \"docker swarm leave\" to leave this swarm and \
-         join another one."
-    )]
+    #[error("This node is already part of a swarm. Run \"docker swarm leave\" first.")]
     AlreadyMember,
     /// The join continues in the background.
     #[error(
-        "Timeout was reached before node joined. The attempt to join the swarm will continue in \
-         the background. Use the \"docker info\" command to see the current swarm status of your \
-         node."
+        "Timeout was reached before node joined. The node keeps trying, and \"docker info\" shows its state."
     )]
     JoinTimeout,
     /// Autolock is on, and the daemon was restarted.
     #[error(
-        "Swarm is encrypted and needs to be unlocked before it can be used. Please use \"docker \
-         swarm unlock\" to unlock it."
+        "Swarm is encrypted and needs to be unlocked before it can be used. Run \"docker swarm unlock\"."
     )]
     Locked,
-    #[error(
-        "Swarm is encrypted and locked. Please unlock it first or use `--force` to ignore this \
-         message."
-    )]
+    #[error("Swarm is encrypted and locked. Unlock it, or leave with `--force`.")]
     LeaveLocked,
     #[error("swarm is not locked")]
     NotLocked,
@@ -43,8 +34,7 @@ pub enum SwarmError {
     InvalidUnlockKey,
     /// The node's certificate expired while the node was offline.
     #[error(
-        "Swarm certificates have expired. To replace them, leave the swarm and join again. `docker \
-         swarm join` with a token does both at once; where the certificates of all managers have \
+        "Swarm certificates have expired. `docker swarm join` with a token gets new ones; where the certificates of all managers have \
          expired, run `docker swarm init --force-new-cluster` on one of them first."
     )]
     CertificatesExpired,
@@ -61,20 +51,15 @@ pub enum SwarmError {
     },
     /// A request for a manager was sent to a node outside any swarm.
     #[error(
-        "This node is not a swarm manager. Use \"docker swarm init\" or \"docker swarm join\" to \
-         connect this node to swarm and try again."
+        "This node is not a swarm manager. Create a swarm with \"docker swarm init\", or enter one with \"docker swarm join\"."
     )]
     NoSwarm,
     /// A request for a manager was sent to a worker.
-    #[error(
-        "This node is not a swarm manager. Worker nodes can't be used to view or modify cluster \
-         state. Please run this command on a manager node or promote the current node to a manager."
-    )]
+    #[error("This node is not a swarm manager. It is a worker: run the command on a manager.")]
     Worker,
     /// A request for a manager was sent to one that is not ready.
     #[error(
-        "This node is not a swarm manager. Manager is being prepared or has trouble connecting to \
-         the cluster."
+        "This node is not a swarm manager. Its manager is still starting, or cannot reach the others."
     )]
     ManagerNotReady,
     /// Leaving would cost the quorum, or may.

@@ -13,10 +13,8 @@ use crate::task_feed::TaskFeed;
 use crate::tls_info::cluster_info;
 use crate::{SwarmNode, objects};
 
-const TWO_MANAGERS: &str = "Running Swarm in a two-manager configuration. This configuration \
-     provides no fault tolerance, and poses a high risk to lose control over the cluster. Refer \
-     to https://docs.docker.com/engine/swarm/admin_guide/ to configure the Swarm for \
-     fault-tolerance.";
+const TWO_MANAGERS: &str =
+    "The swarm has two managers, so it loses its quorum if either fails. Promote a third node.";
 
 impl SwarmNode {
     /// The metrics of this node's manager; nothing without a manager.

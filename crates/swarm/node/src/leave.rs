@@ -14,13 +14,11 @@ use crate::swarm_node::SwarmNode;
 
 const DEMOTION_TIMEOUT: Duration = Duration::from_secs(5);
 
-const ATTEMPT: &str =
-    "You are attempting to leave the swarm on a node that is participating as a manager. ";
-const LAST: &str = "Removing the last manager erases all current state of the swarm. Use `--force` \
-                    to ignore this message. ";
-const MAY_LOSE: &str = "Doing so may lose the consensus of your cluster. ";
-const ONLY_WAY: &str = "The only way to restore a swarm that has lost consensus is to reinitialize \
-                        it with `--force-new-cluster`. Use `--force` to suppress this message.";
+const ATTEMPT: &str = "This node is a manager. ";
+const LAST: &str =
+    "It is the last one, so leaving deletes the swarm. To leave anyway, add `--force`.";
+const MAY_LOSE: &str = "The swarm may lose its quorum without it. ";
+const ONLY_WAY: &str = "Demote it first, or add `--force` to leave anyway. A swarm that has lost its quorum needs `swarm init --force-new-cluster`.";
 
 impl SwarmNode {
     /// Leaves the swarm: tasks end, and the node forgets that it was a member.
@@ -110,8 +108,7 @@ fn refusal(counts: Option<(usize, usize)>) -> String {
     let consequence = match counts {
         Some((1, 0)) => return format!("{ATTEMPT}{LAST}"),
         Some((up, down)) if up <= down + 2 => format!(
-            "Removing this node leaves {} managers out of {}. Without a Raft quorum your swarm \
-             will be inaccessible. ",
+            "Without it, {} of {} managers are reachable, which is no quorum. ",
             up.saturating_sub(1),
             up + down
         ),
@@ -133,13 +130,10 @@ mod tests {
 
     #[test]
     fn the_consequence_is_reported() {
-        check(
-            Some((1, 0)),
-            "Removing the last manager erases all current state",
-        );
-        check(Some((2, 0)), "leaves 1 managers out of 2.");
-        check(Some((2, 1)), "leaves 1 managers out of 3.");
-        check(None, "Doing so may lose the consensus");
-        check(Some((3, 0)), "manager. The only way to restore");
+        check(Some((1, 0)), "leaving deletes the swarm");
+        check(Some((2, 0)), "1 of 2 managers");
+        check(Some((2, 1)), "1 of 3 managers");
+        check(None, "may lose its quorum");
+        check(Some((3, 0)), "manager. Demote it first");
     }
 }

@@ -54,7 +54,9 @@ async fn login(context: &Context, matches: &Matches) -> Result<(), CliError> {
                 "conflicting options: cannot specify both --password and --password-stdin",
             ));
         }
-        eprintln!("WARNING! Using --password via the CLI is insecure. Use --password-stdin.");
+        eprintln!(
+            "WARNING! Other users can see --password in the process list. --password-stdin avoids that."
+        );
     }
     if matches.flag("password-stdin") {
         if user.is_empty() {
@@ -114,7 +116,7 @@ async fn authenticate(context: &Context, mut asked: Credentials) -> Result<(), C
     let mut config = context.config_file();
     if credentials::store(&mut config, &asked)? {
         eprintln!(
-            "\nWARNING! Your credentials are stored unencrypted in '{}'.\nConfigure a credential helper to remove this warning. See\nhttps://docs.docker.com/go/credential-store/\n",
+            "\nWARNING! The login is saved as plain text in '{}'.\nA credential helper would keep it in a keychain:\nhttps://docs.docker.com/go/credential-store/\n",
             config.path().display()
         );
     }

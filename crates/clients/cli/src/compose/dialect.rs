@@ -28,24 +28,27 @@ const NEWEST_MINOR: u32 = 13;
 const DEPRECATED: [(&str, &str); 2] = [
     (
         "container_name",
-        "Setting the container name is not supported.",
+        "A task's container is named after its service.",
     ),
     (
         "expose",
-        "Exposing ports is unnecessary - services on the same network can access each other's containers on any port.",
+        "It has no effect: within a network, all ports are open.",
     ),
 ];
-const LIMITS_ADVICE: &str = "Set resource limits using deploy.resources";
-/// Keys that Docker refuses, with its advice.
+const LIMITS_ADVICE: &str = "Limits belong under `deploy.resources`.";
+/// Keys that Docker refuses, with advice.
 const FORBIDDEN: [(&str, &str); 8] = [
-    ("extends", "Support for `extends` is not implemented yet."),
+    (
+        "extends",
+        "This format lacks it. Merge files by repeating --compose-file.",
+    ),
     (
         "volume_driver",
-        "Instead of setting the volume driver on the service, define a volume using the top-level `volumes` option and specify the driver there.",
+        "Give each volume its `driver` in the file's `volumes` section.",
     ),
     (
         "volumes_from",
-        "To share a volume between services, define it using the top-level `volumes` option and reference it from each service that shares it using the service-level `volumes` option.",
+        "Mount the same named volume in each of the services.",
     ),
     ("cpu_quota", LIMITS_ADVICE),
     ("cpu_shares", LIMITS_ADVICE),

@@ -74,7 +74,7 @@ fn problem_text(problem: &Problem, text: &str, path: &[String]) -> String {
         }
     };
     format!(
-        "invalid interpolation format for {}: \"{what}\"; you may need to escape any $ with another $",
+        "invalid interpolation format for {}: \"{what}\"; write $$ for a literal $",
         path.join(".")
     )
 }
@@ -89,7 +89,7 @@ mod tests {
         let error = interpolate(&mut value, "services", &Variables::default()).unwrap_err();
         assert_eq!(
             error.message,
-            "invalid interpolation format for services.web.image: \"${ x\"; you may need to escape any $ with another $"
+            "invalid interpolation format for services.web.image: \"${ x\"; write $$ for a literal $"
         );
     }
 

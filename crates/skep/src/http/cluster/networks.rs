@@ -249,8 +249,7 @@ pub async fn to_ids(
             continue;
         }
         let text = format!(
-            "The network {} cannot be used with services. Only networks scoped to the swarm can \
-             be used, such as those created with the overlay driver.",
+            "The network {} cannot be used with services. It exists only on this host: create one with the driver overlay.",
             local.name
         );
         return Err(ApiError::new(skep_objects::ErrorKind::NotAllowed, text));

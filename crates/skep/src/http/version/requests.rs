@@ -204,7 +204,7 @@ fn volume_driver(version: ApiVersion, host: &HostConfig) -> Option<String> {
         && version >= ApiVersion(1, 48)
         && host.mounts.iter().flatten().any(has_none);
     is_ignored.then(|| {
-        "WARNING: the container-wide volume-driver configuration is ignored for volumes specified via 'mount'. Use '--mount type=volume,volume-driver=...' instead".to_owned()
+        "WARNING: --volume-driver does not apply to --mount, which has its own option volume-driver".to_owned()
     })
 }
 

@@ -116,25 +116,25 @@ fn actions(engine: &Engine) -> [MetricFamily; 4] {
     [
         (
             "engine_daemon_container_actions_seconds",
-            "The number of seconds it takes to process each container action",
+            "The duration of actions on containers",
             "action",
             metrics.container_actions(),
         ),
         (
             "engine_daemon_image_actions_seconds",
-            "The number of seconds it takes to process each image action",
+            "The duration of actions on images",
             "action",
             engine.images().times().by_action(),
         ),
         (
             "engine_daemon_network_actions_seconds",
-            "The number of seconds it takes to process each network action",
+            "The duration of actions on networks",
             "action",
             metrics.network_actions(),
         ),
         (
             "engine_daemon_host_info_functions_seconds",
-            "The number of seconds it takes to call functions gathering info about the host",
+            "The time spent reading facts about the host",
             "function",
             vec![("system_info", metrics.system_info.read())],
         ),
@@ -162,7 +162,7 @@ fn health(engine: &Engine) -> [MetricFamily; 3] {
         ),
         histogram(
             "engine_daemon_health_check_start_duration_seconds",
-            "The number of seconds it takes to prepare to run health checks",
+            "The time until the command of a health check starts",
             &[(&[], distribution(&metrics.health_check_start()))],
         ),
     ]

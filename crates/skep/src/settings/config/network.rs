@@ -57,7 +57,7 @@ fn default_bridge(given: &FlagValues) -> Result<DefaultBridge, ConfigError> {
         }
     };
     if given.value("bridge").is_some_and(|b| !b.is_empty()) && subnet("bip")?.is_some() {
-        let text = "You specified -b & --bip, mutually exclusive options. Please specify only one";
+        let text = "--bridge and --bip cannot be combined";
         return Err(wrong("bip", text));
     }
     let address: Option<Ipv4Addr> = parsed(given, "ip", "an IPv4 address")?;

@@ -100,8 +100,7 @@ pub fn remove(
     let is_needed = |member: &Member| !members.can_remove(member.raft_id);
     if wants_manager || members.by_node(&node.id).as_ref().is_some_and(is_needed) {
         return Err(ControlError::Precondition(format!(
-            "node {} is a cluster manager and is a member of the raft cluster. It must be demoted \
-             to worker before removal",
+            "node {} is a cluster manager and is a member of the raft cluster. Demote it first",
             node.id
         )));
     }

@@ -8,10 +8,9 @@ use parking_lot::Mutex;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
-/// Docker's error for a lost quorum. Clients search for this text.
-pub(super) const NO_LEADER: &str = "The swarm does not have a leader. It's possible that too few \
-                                    managers are online. Make sure more than half of the managers \
-                                    are online.";
+/// The error for a lost quorum. Clients search for its first sentence, which is Docker's.
+pub(super) const NO_LEADER: &str =
+    "The swarm does not have a leader. Electing one needs a majority of the managers.";
 
 /// Members that did not accept the last message.
 #[derive(Debug, Default)]

@@ -225,8 +225,7 @@ async fn a_locked_node_waits_for_its_key() {
     assert_eq!(refused.kind(), ErrorKind::Unavailable);
     assert_eq!(
         refused.to_string(),
-        "Swarm is encrypted and locked. Please unlock it first or use `--force` to ignore this \
-         message."
+        "Swarm is encrypted and locked. Unlock it, or leave with `--force`."
     );
     for wrong in ["nonsense", &Kek::generate().to_string()] {
         let error = node.unlock(wrong).await.unwrap_err();

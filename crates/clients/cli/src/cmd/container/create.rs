@@ -98,7 +98,7 @@ pub(super) async fn create_container(
     let cid_file = matches.text("cidfile");
     if !cid_file.is_empty() && std::path::Path::new(cid_file).exists() {
         return Err(CliError::new(format!(
-            "container ID file found, make sure the other container isn't running or delete {cid_file}"
+            "container ID file found: if its container has ended, remove {cid_file}"
         )));
     }
     let pull = matches.text("pull");

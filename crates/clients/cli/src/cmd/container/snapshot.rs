@@ -69,7 +69,7 @@ pub(super) async fn export(context: &Context, matches: &Matches) -> Result<(), C
     let output = matches.text("output");
     if output.is_empty() && std::io::stdout().is_terminal() {
         return Err(CliError::new(
-            "cowardly refusing to save to a terminal. Use the -o flag or redirect",
+            "an archive cannot be written to a terminal: name a file with -o, or redirect the output",
         ));
     }
     writable_output(output)

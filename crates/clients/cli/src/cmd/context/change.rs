@@ -150,7 +150,7 @@ pub(super) async fn choose(context: &Context, matches: &Matches) -> Result<(), C
     eprintln!("Current context is now {name:?}");
     if name != DEFAULT && env("DOCKER_HOST").is_some() {
         eprintln!(
-            "Warning: DOCKER_HOST environment variable overrides the active context. To use {name:?}, either set the global --context flag, or unset DOCKER_HOST environment variable."
+            "Warning: DOCKER_HOST is set, so the context {name:?} has no effect. Unset it, or pass --context."
         );
     }
     Ok(())

@@ -43,7 +43,7 @@ pub(super) async fn ls(context: &Context, matches: &Matches) -> Result<(), CliEr
 fn warn_of_override() {
     if env("DOCKER_HOST").is_some() {
         eprintln!(
-            "Warning: DOCKER_HOST environment variable overrides the active context. To use a context, either set the global --context flag, or unset DOCKER_HOST environment variable."
+            "Warning: DOCKER_HOST is set, so the current context has no effect. Unset it, or pass --context."
         );
     }
 }

@@ -21,7 +21,7 @@ pub(super) async fn export(context: &Context, matches: &Matches) -> Result<(), C
     if matches.arg(1) == "-" {
         if std::io::stdout().is_terminal() {
             return Err(CliError::new(
-                "cowardly refusing to export to a terminal, specify a file path",
+                "an archive cannot be written to a terminal: name a file",
             ));
         }
         std::io::stdout().lock().write_all(&archive)?;

@@ -190,7 +190,7 @@ pub(super) async fn save(context: &Context, matches: &Matches) -> Result<(), Cli
     let output = matches.text("output");
     if output.is_empty() && std::io::stdout().is_terminal() {
         return Err(CliError::new(
-            "cowardly refusing to save to a terminal. Use the -o flag or redirect",
+            "an archive cannot be written to a terminal: name a file with -o, or redirect the output",
         ));
     }
     writable_output(output).map_err(|why| CliError::new(format!("failed to save image: {why}")))?;

@@ -175,7 +175,7 @@ async fn rm(context: &Context, matches: &Matches) -> Result<(), CliError> {
         if let Ok(network) = context.client.get(&path).await
             && network["Ingress"] == true
             && !confirm(
-                "WARNING! Before removing the routing-mesh network, make sure all the nodes in your swarm run the same docker engine version. Otherwise, removal may not be effective and functionality of newly create ingress networks will be impaired.\nAre you sure you want to continue?",
+                "WARNING! Services cannot publish ports through the routing mesh until you create another ingress network. That may fail if the nodes run different versions.\nAre you sure you want to continue?",
             )?
         {
             return Ok(());

@@ -280,7 +280,7 @@ pub(super) async fn manager_only(context: &Context) -> Result<(), CliError> {
     }
     let name = program::name();
     Err(CliError::new(format!(
-        "this node is not a swarm manager. Use \"{name} swarm init\" or \"{name} swarm join\" to connect this node to swarm and try again"
+        "this node is not a swarm manager. Run this on a manager, or create a swarm with \"{name} swarm init\""
     )))
 }
 
@@ -294,7 +294,7 @@ pub(super) async fn external_networks(context: &Context, stack: &Stack) -> Resul
             Ok(network) => network,
             Err(error) if error.is_not_found() => {
                 return Err(CliError::new(format!(
-                    "network \"{name}\" is declared as external, but could not be found. You need to create a swarm-scoped network before the stack is deployed"
+                    "network \"{name}\" is declared as external, but could not be found. Create it first, with the driver overlay"
                 )));
             }
             Err(error) => return Err(error),

@@ -64,7 +64,7 @@ pub(super) async fn init(context: &Context, matches: &Matches) -> Result<(), Cli
     );
     print_join_command(context, "worker").await?;
     println!(
-        "To add a manager to this swarm, run '{} swarm join-token manager' and follow the instructions.",
+        "To add a manager, use the command that '{} swarm join-token manager' prints.",
         program::name()
     );
     if matches.flag("autolock") {

@@ -304,7 +304,7 @@ async fn print_join_command(context: &Context, role: &str) -> Result<(), CliErro
     let swarm = context.client.get("/swarm").await?;
     let address = text(&node, "/ManagerStatus/Addr");
     if !address.is_empty() {
-        println!("To add a {role} to this swarm, run the following command:\n");
+        println!("To add a {role}, run this on its host:\n");
         println!(
             "    {} swarm join --token {} {address}\n",
             program::name(),

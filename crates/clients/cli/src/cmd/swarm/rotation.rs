@@ -31,7 +31,9 @@ pub(super) async fn wait(context: &Context, quiet: bool) -> Result<(), CliError>
     };
     match root {
         Some(root) => println!("{root}"),
-        None => lines.print("Operation continuing in background.\nUse `swarmctl cluster inspect default` to check progress.\n"),
+        None => lines.print(
+            "Operation continuing in background.\n`info` shows whether the rotation has ended.\n",
+        ),
     }
     Ok(())
 }

@@ -91,7 +91,7 @@ pub(super) async fn unlock_key(context: &Context, matches: &Matches) -> Result<(
 pub(in crate::cmd) async fn print_unlock_key(context: &Context) -> Result<(), CliError> {
     let answer = context.client.get("/swarm/unlockkey").await?;
     println!(
-        "To unlock a swarm manager after it restarts, run the `{} swarm unlock`\ncommand and provide the following key:\n\n    {}\n\nRemember to store this key in a password manager, since without it you\nwill not be able to restart the manager.",
+        "A manager that restarts is locked until you run `{} swarm unlock`\non it, and enter this key:\n\n    {}\n\nKeep the key in a safe place outside the swarm. If it is lost,\nlocked managers stay locked.",
         program::name(),
         text(&answer, "/UnlockKey")
     );

@@ -112,8 +112,7 @@ async fn only_a_worker_that_is_down_can_be_removed() {
     refused(
         fixture.control.remove_node(remove("m1", true)).await,
         Code::FailedPrecondition,
-        "node m1 is a cluster manager and is a member of the raft cluster. It must be demoted to \
-         worker before removal",
+        "node m1 is a cluster manager and is a member of the raft cluster. Demote it first",
     );
     refused(
         fixture.control.remove_node(remove("up", false)).await,

@@ -120,9 +120,9 @@ fn device_rate(flag: &str, text: &str) -> Result<Value, CliError> {
     let of_bytes = flag.ends_with("bps");
     let form = match of_bytes {
         true => {
-            "<device-path>:<number>[<unit>]. Number must be a positive integer. Unit is optional and can be kb, mb, or gb"
+            "<device-path>:<number>[<unit>], with a whole number above 0, and kb, mb or gb as the unit"
         }
-        false => "<device-path>:<number>. Number must be a positive integer",
+        false => "<device-path>:<number>, with a whole number above 0",
     };
     let name = format!("--{flag}");
     let bad = || {
