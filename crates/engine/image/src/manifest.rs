@@ -193,9 +193,7 @@ pub(super) fn fetched(
         serde_json::from_slice(&content).map_err(|error| ImageError::invalid("manifest", error))?;
     if head.schema == 1 {
         return Err(ImageError::OtherKind(format!(
-            "Docker Image Format v1 and Docker Image manifest version 2, schema 1 support has been removed. \
-             Suggest the author of {reference} to upgrade the image to the OCI Format or Docker Image manifest v2, schema 2. \
-             More information at https://docs.docker.com/go/deprecated-image-specs/"
+            "{reference} has a manifest of schema 1, which is not supported: build and push the image again with a current tool"
         )));
     }
     let media_type = match head {

@@ -82,7 +82,7 @@ impl Containers {
                 ErrorKind::Conflict,
                 format!(
                     "Conflict. The container name \"/{name}\" is already in use by container \"{owner}\". \
-                     You have to remove (or rename) that container to be able to reuse that name."
+                     Choose another name, or remove that container."
                 ),
             ));
         }

@@ -40,7 +40,7 @@ fn check_way_to(data_root: &Path) -> Result<()> {
         let meta = std::fs::metadata(dir).map_err(EngineError::io("stat", dir))?;
         if meta.mode() & 0o001 == 0 {
             return Err(EngineError::invalid(format!(
-                "a subdirectory in your graphroot path ({}) restricts access to the remapped root uid/gid; please fix by allowing 'o+x' permissions on existing directories",
+                "the remapped root user cannot reach {}: run `chmod o+x` on the directories of that path",
                 dir.display()
             )));
         }

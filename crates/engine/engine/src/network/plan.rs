@@ -40,7 +40,7 @@ impl Networks {
             "overlay" => {
                 return Err(EngineError::refused(
                     ErrorKind::Unavailable,
-                    "This node is not a swarm manager. Use \"docker swarm init\" or \"docker swarm join\" to connect this node to swarm and try again.",
+                    "This node is not a swarm manager. Create a swarm with \"docker swarm init\", or enter one with \"docker swarm join\".",
                 ));
             }
             _ => self.0.plugins.expect(&driver).map_err(|error| {

@@ -305,7 +305,7 @@ pub(crate) fn validate_name(name: &str) -> Result<()> {
     }
     Err(EngineError::invalid(format!(
         "create {name}: \"{name}\" includes invalid characters for a local volume name, only \
-         \"[a-zA-Z0-9][a-zA-Z0-9_.-]\" are allowed. If you intended to pass a host directory, use absolute path"
+         \"[a-zA-Z0-9][a-zA-Z0-9_.-]\" are allowed. A directory of the host must begin with /"
     )))
 }
 

@@ -119,8 +119,7 @@ impl CreateError {
         };
         let hint = match self {
             Self::Mount { source, .. } if source.raw_os_error() == Some(libc::ENOTDIR) => {
-                ": Are you trying to mount a directory onto a file (or vice-versa)? \
-                 Check if the specified host path exists and is the expected type"
+                ": the source and the target must both be files, or both directories"
             }
             _ => "",
         };

@@ -52,7 +52,7 @@ impl Preparation {
             return Err(cannot_join(
                 "IPC",
                 format!(
-                    "container {}: non-shareable IPC (hint: use IpcMode:shareable for the donor container)",
+                    "container {}: non-shareable IPC: create it with --ipc=shareable",
                     other.id
                 ),
             ));

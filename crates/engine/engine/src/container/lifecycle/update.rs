@@ -36,7 +36,7 @@ impl Lifecycle {
             request.memory_swap == 0 && host.memory_swap > 0 && request.memory > host.memory_swap;
         if outgrows_swap {
             return Err(refuse(
-                "Memory limit should be smaller than already set memoryswap limit, update the memoryswap at the same time"
+                "the memory limit would exceed the limit of memory and swap: raise --memory-swap too"
                     .to_owned(),
             ));
         }

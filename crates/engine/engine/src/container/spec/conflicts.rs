@@ -43,7 +43,7 @@ fn network_of_another(config: &Config, host: &HostConfig) -> Option<String> {
         ),
         (
             any(host.links.as_ref()),
-            "container type network can't be used with links. This would result in undefined behavior",
+            "container type network can't be used with links",
         ),
         (any(host.dns.as_ref()), "dns and the network mode"),
         (

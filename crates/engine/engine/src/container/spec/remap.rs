@@ -31,7 +31,7 @@ pub(in crate::container) fn validate(host: &HostConfig, config: &EngineConfig) -
     let refusals = [
         (
             host.privileged,
-            "privileged mode is incompatible with user namespaces.  You must run the container in the host namespace when running privileged mode",
+            "privileged mode is incompatible with user namespaces. Add --userns=host",
         ),
         (
             host.network_mode == "host",

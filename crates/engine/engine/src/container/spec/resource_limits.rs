@@ -19,9 +19,7 @@ pub(crate) fn resources(host: &mut HostConfig) -> Result<Vec<String>> {
         return refuse("Minimum memoryswap limit should be larger than memory limit, see usage");
     }
     if host.memory == 0 && host.memory_swap > 0 {
-        return refuse(
-            "You should always set the Memory limit when using Memoryswap limit, see usage",
-        );
+        return refuse("--memory-swap needs --memory");
     }
     if host.memory_reservation != 0 && host.memory_reservation < MINIMUM_MEMORY {
         return refuse("Minimum memory reservation allowed is 6MB");
@@ -37,7 +35,7 @@ pub(crate) fn resources(host: &mut HostConfig) -> Result<Vec<String>> {
         )));
     }
     if host.kernel_memory != 0 {
-        warnings.push("Specifying a kernel memory limit is deprecated and will be removed in a future release.".to_owned());
+        warnings.push("The kernel memory limit has no effect, and is discarded.".to_owned());
         host.kernel_memory = 0;
     }
     if host.kernel_memory_tcp != 0 {
@@ -45,7 +43,7 @@ pub(crate) fn resources(host: &mut HostConfig) -> Result<Vec<String>> {
         host.kernel_memory_tcp = 0;
     }
     if host.oom_kill_disable == Some(true) && host.memory == 0 {
-        warnings.push("OOM killer is disabled for the container, but no memory limit is set, this can result in the system running out of resources.".to_owned());
+        warnings.push("Without the OOM killer and without a memory limit, this container can use up the host's memory.".to_owned());
     }
     cpu(host)?;
     elsewhere(host)?;

@@ -76,7 +76,9 @@ pub(crate) fn late(
     oci::SecurityOptions::parse(host)?;
     modes(host)?;
     if host.network_mode == "host" && !host.links.as_deref().unwrap_or_default().is_empty() {
-        return refuse("conflicting options: host type networking can't be used with links. This would result in undefined behavior".to_owned());
+        return refuse(
+            "conflicting options: host type networking can't be used with links".to_owned(),
+        );
     }
     if !engine.knows_runtime(&host.runtime) {
         return refuse(format!("unknown or invalid runtime name: {}", host.runtime));
