@@ -17,6 +17,11 @@ const SLOW_MS: i64 = 30_000;
 const STUCK_MS: i64 = 2 * 60_000;
 /// Fencing is the expected result of a node's outage. This often within [`MEMORY_MS`], it is a failure of the service.
 const REPEATED_FENCING: usize = 3;
+/// This many tasks in a row that exit with 0 within [`STEADY_MS`] are a failure. Fewer may be restarts by hand.
+const REPEATED_EXITS: usize = 3;
+/// The reason for such a failure, for which the tasks have no error.
+const KEEPS_EXITING: &str = "it keeps exiting with code 0 soon after its start: a server has to stay in the foreground, \
+    and one-off work needs a job or the restart condition on-failure";
 
 /// A problem of one service.
 #[derive(Debug)]
@@ -62,7 +67,7 @@ pub(super) fn problem(
             is_recovering: false,
         })
     };
-    let mut failed = failures(tasks, now);
+    let mut failed = failures(service, tasks, now);
     if service.update.contains("paused") {
         let what = match service.update.starts_with("rollback") {
             true => What::StoppedRollback,
@@ -72,7 +77,7 @@ pub(super) fn problem(
         let why = failed
             .first()
             .filter(|task| newest.is_some_and(|it| it.version == task.version))
-            .map_or(service.update_message.as_str(), |task| task.why.as_str());
+            .map_or(service.update_message.as_str(), |task| why_failed(task));
         return found(Level::Bad, what, why, 0);
     }
     failed.retain(|task| !is_superseded(task, tasks));
@@ -109,7 +114,7 @@ pub(super) fn problem(
         };
         let running =
             wanted_tasks().filter(|task| matches!(task.state.as_str(), "running" | "complete"));
-        let problem = found(Level::Bad, what, &last.why, failed.len())?;
+        let problem = found(Level::Bad, what, why_failed(last), failed.len())?;
         return Some(ServiceProblem {
             is_recovering: running.count() as u64 >= wanted,
             ..problem
@@ -153,7 +158,7 @@ fn nodes_with_task(service: &ServiceFacts, tasks: &[&TaskRow]) -> u64 {
 }
 
 /// The tasks that have failed, the last one first.
-fn failures<'a>(tasks: &[&'a TaskRow], now: i64) -> Vec<&'a TaskRow> {
+fn failures<'a>(service: &ServiceFacts, tasks: &[&'a TaskRow], now: i64) -> Vec<&'a TaskRow> {
     let mut failed = tasks.to_vec();
     failed.retain(|task| has_failed(task) && !has_moved(task, tasks));
     let is_fenced = |task: &TaskRow| TaskCause::parse(&task.err) == TaskCause::Fenced;
@@ -161,8 +166,37 @@ fn failures<'a>(tasks: &[&'a TaskRow], now: i64) -> Vec<&'a TaskRow> {
     if recent.filter(|task| is_fenced(task)).count() < REPEATED_FENCING {
         failed.retain(|task| !is_fenced(task));
     }
+    if !service.is_job {
+        failed.extend(repeated_exits(tasks, now));
+    }
     failed.sort_by_key(|task| std::cmp::Reverse(task.at));
     failed
+}
+
+/// The tasks that exit with 0 as quickly as in a crash loop, and are still being replaced.
+fn repeated_exits<'a>(tasks: &[&'a TaskRow], now: i64) -> Vec<&'a TaskRow> {
+    let wanted = tasks.iter().filter(|task| is_wanted(task));
+    let restarting: BTreeSet<_> = wanted.map(|task| place(task)).collect();
+    let mut exits: BTreeMap<_, Vec<&TaskRow>> = BTreeMap::new();
+    for &task in tasks {
+        // A replacement is created before its restart delay, so the tasks of a periodic service do not count as short.
+        let is_short = task.state == "complete" && task.at - task.created < STEADY_MS;
+        if is_short && now - task.at < MEMORY_MS && restarting.contains(&place(task)) {
+            // By version, because each update runs a one-off command again.
+            let key = (place(task), task.version.as_str());
+            exits.entry(key).or_default().push(task);
+        }
+    }
+    exits.retain(|_, exited| exited.len() >= REPEATED_EXITS);
+    exits.into_values().flatten().collect()
+}
+
+fn why_failed(task: &TaskRow) -> &str {
+    if task.state == "complete" {
+        KEEPS_EXITING
+    } else {
+        &task.why
+    }
 }
 
 /// Whether a later task in its place has completed, or was stopped on purpose. An update or a drain does not repeat an old failure.

@@ -304,3 +304,32 @@ fn a_task_that_waits_for_minutes_is_reported_also_during_an_update() {
         &[("db is not running", VOLUME_IN_USE)],
     );
 }
+
+#[test]
+fn a_server_that_keeps_exiting_with_0_has_failed() {
+    let found = |exits: usize, change: fn(&mut TaskRow), has_next: bool| {
+        let mut tasks = Vec::new();
+        for seconds in [2, 8, 14].into_iter().take(exits) {
+            let mut exited = task("web", 1, "complete", seconds);
+            exited.desired = "shutdown".to_owned();
+            change(&mut exited);
+            tasks.push(exited);
+        }
+        tasks.extend(has_next.then(|| task("web", 1, "ready", 1)));
+        problems(&[], &[service("web", 1)], &tasks, NOW)
+    };
+    let [problem] = found(3, |_| (), true).try_into().unwrap();
+    assert!(problem.needs_operator());
+    let line = problem.line();
+    assert!(
+        line.starts_with("web has failed: it keeps exiting"),
+        "{line}"
+    );
+
+    assert_eq!(found(2, |_| (), true), [], "not often enough");
+    assert_eq!(found(3, |_| (), false), [], "no longer restarted");
+    let periodic: fn(&mut TaskRow) = |task| task.created -= 60_000;
+    assert_eq!(found(3, periodic, true), []);
+    let updated: fn(&mut TaskRow) = |task| task.version = task.id.clone();
+    assert_eq!(found(3, updated, true), []);
+}
