@@ -155,19 +155,19 @@ fn managers(name: &str, report: &ProbeReport) -> Finding {
     )
 }
 
-/// The ports on which nodes share images.
+/// The port on which nodes exchange images and volumes.
 fn holders(name: &str, report: &ProbeReport) -> Option<Finding> {
     let lost = report.holders.iter().filter(|way| !way.error.is_empty());
     let lost: Vec<String> = lost
         .map(|way| format!("{} ({})", way.addr, way.error))
         .collect();
     (!lost.is_empty()).then(|| {
-        Finding::warning(
+        Finding::problem(
             "ports",
             name,
-            format!("cannot get images from {}", lost.join(", ")),
-            "a firewall drops 7946/tcp, or another program uses the port there: images that only that node has \
-             are unavailable here, and others are pulled from their registry",
+            format!("cannot exchange images and volumes with {}", lost.join(", ")),
+            "a firewall drops 7946/tcp, or another program uses the port there. Volumes cannot be moved or \
+             replicated to that node, and images that only it has are unavailable here",
         )
     })
 }

@@ -190,3 +190,17 @@ fn a_mesh_is_broken_only_if_the_port_answers_elsewhere() {
     let all = "mesh swarm: no node reaches the published port 80 of another";
     assert_eq!(check(&[("b", "timeout"), ("c", "timeout")]), all);
 }
+
+#[test]
+fn a_closed_port_for_images_and_volumes_is_a_problem() {
+    let report = ProbeReport {
+        holders: vec![ProbeManager {
+            addr: "10.0.0.2:7946".to_owned(),
+            error: "timed out".to_owned(),
+        }],
+        ..ProbeReport::default()
+    };
+    let finding = holders("host-a", &report).unwrap();
+    assert_eq!(finding.level, Level::Problem);
+    assert!(finding.text.contains("volumes"), "{finding:?}");
+}
