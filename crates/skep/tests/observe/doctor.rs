@@ -163,3 +163,55 @@ fn the_doctor_finds_dead_published_ports_and_loss() {
         "{said}"
     );
 }
+
+#[test]
+fn the_doctor_finds_a_bridge_that_is_down_and_a_share_that_hangs() {
+    let cluster = Cluster::standard()
+        .start(env!("CARGO_BIN_EXE_skep"))
+        .unwrap();
+    let (manager, worker) = (&cluster.hosts[0], &cluster.hosts[4]);
+    let image = images::busybox().unwrap();
+    worker
+        .docker_with_input(&["import", "-", "box"], &image)
+        .ok();
+    let directory = tempfile::tempdir().unwrap();
+    let share = directory.path().to_str().unwrap();
+    docker(manager, "network create -d overlay --attachable net");
+    let flags = format!("-d --network net --stop-signal KILL -v {share}:/share");
+    docker(worker, &format!("run {flags} box sleep 1000"));
+    assert_eq!(wrong(manager), [""; 0]);
+
+    let set_bridge = |state| {
+        worker
+            .run_client("ip", &["link", "set", "docker_gwbridge", state])
+            .ok()
+    };
+    set_bridge("down");
+    // A FUSE file system whose server never answers.
+    let mut options = std::fs::File::options();
+    let fuse = options.read(true).write(true).open("/dev/fuse").unwrap();
+    let mounted = worker
+        .inside("mount")
+        .args([
+            "-cin",
+            "-t",
+            "fuse",
+            "-o",
+            "fd=0,rootmode=40000,user_id=0,group_id=0",
+        ])
+        .args(["share", share])
+        .stdin(fuse.try_clone().unwrap())
+        .status();
+    assert!(mounted.unwrap().success());
+    let expected = [
+        "networks host5: the bridge docker_gwbridge is down".to_owned(),
+        format!("volumes host5: a container cannot use {share}: its file system does not answer"),
+    ];
+    assert_eq!(wrong(manager), expected);
+    assert_eq!(wrong(worker), expected);
+
+    set_bridge("up");
+    drop(fuse);
+    worker.run_client("umount", &["-cil", share]).ok();
+    assert_eq!(wrong(manager), [""; 0]);
+}

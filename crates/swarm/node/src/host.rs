@@ -1,9 +1,13 @@
 //! The interface through which the node configures the host's engine.
 
-use skep_async_trait::async_trait;
-use skep_engine::{Engine, EngineError, SwarmInfo};
+use std::sync::Arc;
 
-/// The host's networks, as far as swarm membership affects them.
+use skep_async_trait::async_trait;
+use skep_engine::{Engine, EngineError, ListOptions, SwarmInfo};
+
+use crate::mount_checks::MountChecks;
+
+/// The host's networks and mounts, as far as they concern the swarm.
 #[async_trait]
 pub trait SwarmHost: Send + Sync + 'static {
     /// The host is, or no longer is, a member.
@@ -14,19 +18,28 @@ pub trait SwarmHost: Send + Sync + 'static {
     async fn network_warnings(&self) -> Vec<String> {
         Vec::new()
     }
+    /// The paths that running containers mount and whose file system hangs or fails, each with the reason.
+    async fn failed_mounts(&self) -> Vec<String> {
+        Vec::new()
+    }
 }
 
 #[derive(Clone, Debug)]
 pub struct EngineHost {
     engine: Engine,
     bridge: String,
+    mount_checks: Arc<MountChecks>,
 }
 
 impl EngineHost {
     /// Creates it for the engine that runs the tasks.
     pub fn new(engine: Engine) -> Self {
         let bridge = engine.config().default_bridge.name.clone();
-        Self { engine, bridge }
+        Self {
+            engine,
+            bridge,
+            mount_checks: Arc::default(),
+        }
     }
 }
 
@@ -46,5 +59,13 @@ impl SwarmHost for EngineHost {
 
     async fn network_warnings(&self) -> Vec<String> {
         self.engine.networks().warnings().await
+    }
+
+    async fn failed_mounts(&self) -> Vec<String> {
+        // Only a filter can make the list fail.
+        let running = self.engine.list(&ListOptions::default()).await;
+        let mounts = running.into_iter().flatten().flat_map(|row| row.mounts);
+        let paths = mounts.map(|mount| mount.source).collect();
+        self.mount_checks.failures(paths).await
     }
 }

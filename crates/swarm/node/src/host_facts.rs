@@ -1,9 +1,11 @@
-//! Reads the free disk space of this host, the interface with its address, and whether it forwards packets.
+//! Reads the free disk space of this host, the state of its interfaces, and whether it forwards packets.
 
 use std::net::IpAddr;
 use std::path::Path;
 
 use skep_net::RouteSocket;
+
+use crate::host::SwarmHost;
 
 /// Disk and interface of this host.
 #[derive(Debug, Default, Clone)]
@@ -41,4 +43,18 @@ fn interface_with(addr: IpAddr) -> Option<(String, u32)> {
     let links = route.links().ok()?;
     let link = links.into_iter().find(|link| link.index == index)?;
     Some((link.name, link.mtu))
+}
+
+/// The engine's bridges that have containers and are down.
+pub(crate) fn down_bridges(host: &dyn SwarmHost) -> Vec<String> {
+    let links = RouteSocket::open()
+        .ok()
+        .and_then(|mut route| route.links().ok());
+    let links = links.unwrap_or_default();
+    let has_ports = |bridge: u32| links.iter().any(|link| link.master == Some(bridge));
+    let own = links
+        .iter()
+        .filter(|link| host.is_own_interface(&link.name));
+    let down = own.filter(|link| !link.is_up && has_ports(link.index));
+    down.map(|link| link.name.clone()).collect()
 }

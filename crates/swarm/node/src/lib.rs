@@ -39,6 +39,7 @@ mod member;
 mod member_run;
 mod member_state;
 mod membership;
+mod mount_checks;
 mod objects;
 mod probe;
 mod problems;

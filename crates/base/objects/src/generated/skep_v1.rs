@@ -292,6 +292,12 @@ pub struct ProbeReport {
     /// The network warnings of `docker info`.
     #[prost(string, repeated, tag = "18")]
     pub network_warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The engine's bridges that have containers and are down.
+    #[prost(string, repeated, tag = "19")]
+    pub down_bridges: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Paths that containers mount and whose file system hangs or fails, each with the reason.
+    #[prost(string, repeated, tag = "20")]
+    pub failed_mounts: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// The status of a background service.
 #[derive(Clone, PartialEq, ::prost::Message)]

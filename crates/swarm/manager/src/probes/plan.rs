@@ -146,9 +146,13 @@ impl Plan {
             *text = text.chars().take(4 * MAX_TEXT_CHARS).collect();
         }
         report.failures.truncate(4);
+        report.down_bridges.truncate(4);
+        report.failed_mounts.truncate(4);
         let ways = report.managers.iter_mut().chain(&mut report.holders);
         let texts = ways.flat_map(|way| [&mut way.error, &mut way.addr]);
         let texts = texts.chain(&mut report.failures);
+        let texts = texts.chain(&mut report.down_bridges);
+        let texts = texts.chain(&mut report.failed_mounts);
         let texts = texts.chain(report.heard.iter_mut().map(|it| &mut it.source));
         for text in texts.chain([
             &mut report.disk_path,

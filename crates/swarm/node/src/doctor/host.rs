@@ -7,7 +7,8 @@ use skep_rpc::NodeIdentity;
 
 use super::finding::Finding;
 use super::node_facts;
-use crate::host_facts::HostFacts;
+use crate::host::SwarmHost;
+use crate::host_facts::{HostFacts, down_bridges};
 
 pub(super) fn name() -> String {
     let name = rustix::system::uname();
@@ -36,6 +37,21 @@ pub(super) fn examine(name: &str, state_dir: &Path, addr: IpAddr) -> Vec<Finding
         None => node_facts::foreign_address(name, &addr.to_string()),
         Some(interface) => Finding::ok("mtu", name, format!("{interface} has MTU {}", facts.mtu)),
     });
+    found
+}
+
+/// Checks the networks and mounts of this host's containers.
+pub(super) async fn examine_engine(name: &str, host: &dyn SwarmHost) -> Vec<Finding> {
+    let mut found = Vec::new();
+    for text in host.network_warnings().await {
+        found.push(network(name, text));
+    }
+    for bridge in down_bridges(host) {
+        found.push(node_facts::down_bridge(name, &bridge));
+    }
+    for failure in host.failed_mounts().await {
+        found.push(node_facts::failed_mount(name, &failure));
+    }
     found
 }
 

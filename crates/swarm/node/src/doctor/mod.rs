@@ -142,10 +142,9 @@ impl SwarmNode {
             let host = |peer: &Peer| host_of(&peer.addr).map(|ip| (peer.addr.clone(), ip));
             targets.extend(node.remotes.iter().filter_map(host));
         }
-        for text in self.inner.config.host.network_warnings().await {
-            let warning = host::network(&node.name, text);
-            if !found.contains(&warning) {
-                found.push(warning);
+        for finding in host::examine_engine(&node.name, &*self.inner.config.host).await {
+            if !found.contains(&finding) {
+                found.push(finding);
             }
         }
         if let Some(identity) = &node.identity {

@@ -79,6 +79,26 @@ pub(super) fn no_forwarding(name: &str) -> Finding {
     )
 }
 
+pub(super) fn down_bridge(name: &str, bridge: &str) -> Finding {
+    Finding::problem(
+        "networks",
+        name,
+        format!("the bridge {bridge} is down"),
+        &format!(
+            "its containers reach nothing through it: run ip link set {bridge} up on that node"
+        ),
+    )
+}
+
+pub(super) fn failed_mount(name: &str, failure: &str) -> Finding {
+    Finding::problem(
+        "volumes",
+        name,
+        format!("a container cannot use {failure}"),
+        "check its file server or disk. If you mount it again, restart the containers that use it",
+    )
+}
+
 pub(super) fn no_interface_has(addr: &str) -> String {
     format!("no interface has this node's address {addr}")
 }

@@ -17,7 +17,7 @@ use skep_rpc::NodeIdentity;
 use time::OffsetDateTime;
 
 use crate::config::SwarmConfig;
-use crate::host_facts::HostFacts;
+use crate::host_facts::{HostFacts, down_bridges};
 pub(crate) use connect::hedged;
 use exchange::{ProbeExchange, ProbeOutcome};
 
@@ -56,8 +56,10 @@ impl Prober for NodeProber {
         let managers = request.managers.iter().take(MAX_PROBES);
         let managers = join_all(managers.map(|addr| self.reach(addr.clone())));
         let warnings = tokio::time::timeout(WARNINGS_TIMEOUT, self.config.host.network_warnings());
-        let (packets, managers, holders, mesh, warnings) =
-            tokio::join!(packets, managers, holders, probe_mesh(&request), warnings);
+        let mounts = self.config.host.failed_mounts();
+        let mesh = probe_mesh(&request);
+        let (packets, managers, holders, mesh, warnings, failed_mounts) =
+            tokio::join!(packets, managers, holders, mesh, warnings, mounts);
         let outcome = match packets {
             Ok(Ok(outcome)) => outcome,
             Ok(Err(error)) => refused(&error.to_string()),
@@ -84,6 +86,8 @@ impl Prober for NodeProber {
             mesh,
             lacks_forwarding: facts.lacks_forwarding,
             network_warnings: warnings.unwrap_or_default(),
+            down_bridges: down_bridges(&*self.config.host),
+            failed_mounts,
         }
     }
 }

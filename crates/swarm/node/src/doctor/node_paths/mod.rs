@@ -7,8 +7,8 @@ use time::OffsetDateTime;
 
 use super::finding::Finding;
 use super::node_facts::{
-    TRANSLATE, certificate, clock, disk, foreign_address, no_forwarding, no_interface_has,
-    no_memory_limits,
+    TRANSLATE, certificate, clock, disk, down_bridge, failed_mount, foreign_address, no_forwarding,
+    no_interface_has, no_memory_limits,
 };
 
 /// Individual paths that are reported, before the rest is only counted.
@@ -114,6 +114,10 @@ fn examine_node(name: &str, node: &ExaminedNode, report: &ProbeReport) -> Vec<Fi
     found.extend(report.lacks_forwarding.then(|| no_forwarding(name)));
     let warnings = report.network_warnings.iter();
     found.extend(warnings.map(|text| super::host::network(name, text.clone())));
+    let bridges = report.down_bridges.iter();
+    found.extend(bridges.map(|bridge| down_bridge(name, bridge)));
+    let mounts = report.failed_mounts.iter();
+    found.extend(mounts.map(|failure| failed_mount(name, failure)));
     found.extend(report.lacks_memory_limits.then(|| no_memory_limits(name)));
     found.extend(super::features::examine(name, &report.services));
     let time = |seconds| OffsetDateTime::from_unix_timestamp(seconds).ok();
