@@ -98,7 +98,7 @@ pub mod local_data {
     pub use crate::data_location::claim::Claim;
     pub use crate::data_location::data_move::DataMove;
     pub use crate::data_location::inventory::{Inventory, NodeVolume, PathSearch};
-    pub use crate::data_location::names::{describe, hostname, is_path};
+    pub use crate::data_location::names::{describe, hostname, is_path, is_per_node};
     pub use crate::data_location::search::tasks_with;
     pub use crate::data_location::slot::{DataSlot, DataUse, single_writer_source};
     pub use crate::orchestrator::data_moves::requests::{begin, locate, preview};

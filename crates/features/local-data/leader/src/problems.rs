@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use skep_local_data::Phase;
-use skep_manager::local_data::{Claim, DataMove, DataSlot, describe, hostname};
+use skep_manager::local_data::{Claim, DataMove, DataSlot, describe, hostname, is_per_node};
 use skep_objects::DATA_LABEL;
 use skep_objects::problems::{Level, Problem, Subject, list};
 use skep_objects::swarmkit::Task;
@@ -30,6 +30,7 @@ pub fn all(view: &View) -> Vec<Problem> {
         .filter_map(|it| of_move(view, &it));
     let splits = by_source
         .iter()
+        .filter(|(source, _)| !is_per_node(source))
         .filter_map(|(source, users)| split(source, users));
     left.chain(moves).chain(splits).collect()
 }

@@ -25,6 +25,12 @@ pub fn is_path(source: &str) -> bool {
     source.starts_with('/')
 }
 
+/// Whether each node has its own by design, as with `data-{{.Node.Hostname}}`. Only such a source stays a template.
+#[must_use]
+pub fn is_per_node(source: &str) -> bool {
+    source.contains("{{")
+}
+
 /// `volume data` or `directory /srv/data`.
 #[must_use]
 pub fn describe(source: &str) -> String {

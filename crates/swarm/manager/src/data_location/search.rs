@@ -11,7 +11,7 @@ use skep_store::{StoreObject as _, Tx, TxError, View};
 
 use super::claim::{Claim, Tentative};
 use super::inventory::{Inventory, NodeVolume, PathSearch};
-use super::names::{Read, hostname, is_path};
+use super::names::{Read, hostname, is_path, is_per_node};
 use super::slot::{DataSlot, DataUse};
 use crate::transitions::is_live;
 use crate::volumes::replicated::state;
@@ -207,7 +207,8 @@ fn note(tx: &mut Tx, slot: &DataSlot, data: &DataUse, task: &Task) -> Result<(),
         Some(previous) => {
             let mut claim = previous.clone().at(tx, node, now);
             // Any other path is on the new node too, or the task is rejected there.
-            if data.is_required || !is_path(&data.source) {
+            // A volume that is named after its node is not meant to follow the task.
+            if data.is_required || !(is_path(&data.source) || is_per_node(&data.source)) {
                 claim
                     .left_on
                     .insert(previous.node.clone(), previous.hostname.clone());
@@ -247,7 +248,7 @@ pub fn learn(tx: &mut Tx, slot: &DataSlot, task: &Task) -> Result<(), TxError> {
         let is_known = stored
             .as_ref()
             .is_some_and(|it| it.node == node || !is_live(task) || task.has_stopped());
-        let is_volume = !is_path(&data.source) && !data.source.contains("{{");
+        let is_volume = !is_path(&data.source) && !is_per_node(&data.source);
         let is_absent = || -> Read<bool> {
             let has_reported = Inventory::of(tx, node)?.is_some();
             Ok(match is_volume {

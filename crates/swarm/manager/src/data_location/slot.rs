@@ -14,7 +14,7 @@ use skep_template::task::TaskContext;
 
 use super::claim::Claim;
 use super::inventory::NodeVolume;
-use super::names::{Read, is_path};
+use super::names::{Read, is_path, is_per_node};
 use crate::named::{labels, labels_of_swarm};
 use crate::transitions::is_live;
 use crate::volumes::replicated::named;
@@ -97,7 +97,7 @@ impl DataSlot {
             let template = source_of(mount)?;
             let source = expand(service, number, template)?;
             let is_only_user = replicas <= 1 || template.contains(".Task.Slot");
-            let is_movable = !is_path(&source) && !source.contains("{{");
+            let is_movable = !is_path(&source) && !is_per_node(&source);
             let bind = mount.bind_options.as_ref();
             Some(DataUse {
                 is_required: is_movable && (is_only_user || wait == Some(Duration::MAX)),

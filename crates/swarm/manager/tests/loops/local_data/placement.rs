@@ -269,3 +269,14 @@ fn a_task_does_not_start_while_the_previous_one_stops() {
     sim.settle();
     assert_eq!(nodes(&sim, "db"), "n1");
 }
+
+#[test]
+fn a_volume_that_is_named_after_its_node_is_not_left_behind() {
+    let mut sim = swarm();
+    create(&mut sim, "db", "data-{{.Node.Hostname}}", |_| ());
+    let first = nodes(&sim, "db");
+    sim.set_availability(&first, Availability::Drain);
+    sim.advance(MINUTE);
+    assert_ne!(nodes(&sim, "db"), first);
+    assert_eq!(located(&sim)[0].left_on, [""; 0]);
+}
