@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use skep_local_data::Phase;
-use skep_manager::local_data::{Claim, DataMove, DataSlot, describe, hostname, is_per_node};
+use skep_manager::local_data::{
+    Claim, DataMove, DataSlot, NodeVolume, describe, hostname, is_path, is_per_node,
+};
 use skep_objects::DATA_LABEL;
 use skep_objects::problems::{Level, Problem, Subject, list};
 use skep_objects::swarmkit::Task;
@@ -24,7 +26,8 @@ pub fn all(view: &View) -> Vec<Problem> {
         }
     }
     let claims = by_source.values().flatten();
-    let left = claims.filter_map(|(slot, claim)| left_behind(slot, claim));
+    let left = claims
+        .filter_map(|(slot, claim)| left_behind(view, slot, claim).or_else(|| lost(slot, claim)));
     let moves = DataMove::all(view)
         .flatten()
         .filter_map(|it| of_move(view, &it));
@@ -39,7 +42,9 @@ pub fn all(view: &View) -> Vec<Problem> {
 pub fn of_task(view: &View, task: &Task) -> Option<String> {
     let slot = DataSlot::of_task(view, task)?;
     let claims = slot.claims(view).ok()?;
-    let left = claims.iter().find_map(|(_, claim)| started_without(claim));
+    let left = claims
+        .iter()
+        .find_map(|(_, claim)| started_without(claim, &hosts_with_old_data(view, claim)));
     let moving = DataMove::of(view, &slot, &task.node_id).ok()?;
     let lines: Vec<_> = left
         .into_iter()
@@ -48,9 +53,22 @@ pub fn of_task(view: &View, task: &Task) -> Option<String> {
     (!lines.is_empty()).then(|| lines.join("; "))
 }
 
-fn started_without(claim: &Claim) -> Option<String> {
-    claim.left_on.first_key_value()?;
-    let hosts = list(claim.left_on.values().map(String::as_str));
+/// The hosts that the slot can return to. A removed one counts if it has joined again with the data.
+fn hosts_with_old_data<'a>(view: &View, claim: &'a Claim) -> Vec<&'a str> {
+    let has_data =
+        |node: &str| is_path(&claim.source) || NodeVolume::is_on(view, &claim.source, node);
+    let has_rejoined = |host: &str| {
+        let mut others = view.nodes().filter(|node| node.id != claim.node);
+        others.any(|node| hostname(view, &node.id) == host && has_data(&node.id))
+    };
+    let left_on = claim.left_on.iter();
+    let members = left_on.filter(|(node, host)| view.node(node).is_some() || has_rejoined(host));
+    members.map(|(_, host)| host.as_str()).collect()
+}
+
+fn started_without(claim: &Claim, hosts: &[&str]) -> Option<String> {
+    hosts.first()?;
+    let hosts = list(hosts.iter().copied());
     Some(format!(
         "started without {} on {hosts}",
         describe(&claim.source)
@@ -74,18 +92,40 @@ fn problem<'a>(
     }
 }
 
-fn left_behind(slot: &DataSlot, claim: &Claim) -> Option<Problem> {
-    let (name, here, there) = (slot.name(), &claim.hostname, claim.left_on.values().next()?);
+fn left_behind(view: &View, slot: &DataSlot, claim: &Claim) -> Option<Problem> {
+    let hosts = hosts_with_old_data(view, claim);
+    let there = hosts.first()?;
+    let here = &claim.hostname;
+    let name = slot.name();
     // Each of several replicas may have a volume that the others can replace.
     let is_bad = slot.use_of(&claim.source)?.is_required || name == slot.service.name();
     Some(Problem {
-        text: format!("{name} has {}", started_without(claim)?),
+        text: format!("{name} has {}", started_without(claim, &hosts)?),
         why: format!("it uses another one on {here}"),
         advice: format!(
             "choose the data that counts: `skep service move --no-copy {name} {there}` returns to the old data, and \
              `skep service move --no-copy {name} {here}` keeps the new. Neither deletes anything"
         ),
         ..problem(is_bad, format!("data of {name}: {}", claim.source), [slot])
+    })
+}
+
+/// For data that is only on removed nodes. It is a warning, because there is nothing left to choose.
+fn lost(slot: &DataSlot, claim: &Claim) -> Option<Problem> {
+    // A service that was created since then has lost nothing.
+    if slot.service.created_at()?.seconds > claim.since {
+        return None;
+    }
+    let hosts = Vec::from_iter(claim.left_on.values().map(String::as_str));
+    let here = &claim.hostname;
+    let name = slot.name();
+    Some(Problem {
+        text: format!("{name} has {}", started_without(claim, &hosts)?),
+        why: "that node was removed".to_owned(),
+        advice: format!(
+            "restore a backup if you need the data. `skep service move --no-copy {name} {here}` ends this warning"
+        ),
+        ..problem(false, format!("data of {name}: {}", claim.source), [slot])
     })
 }
 

@@ -1,12 +1,16 @@
-//! What the reports of nodes do to claims.
+//! What the reports of nodes do to claims, and the problems that follow.
 
 use skep_local_data::{Content, Phase, Progress, Report};
 use skep_manager::local_data::{Claim, DataMove, Inventory, NodeVolume};
-use skep_objects::swarmkit::Node;
+use skep_objects::problems::Level;
+use skep_objects::swarmkit::{
+    Annotations, ContainerSpec, Mount, Node, NodeDescription, Service, ServiceSpec, Task, TaskSpec,
+    mount,
+};
 use skep_store::Store;
 use skep_store::records::{NamedRecord as _, Record as _};
 
-use crate::{cleanup, reports};
+use crate::{cleanup, problems, reports};
 
 async fn list(store: &Store, node: &str, volumes: &[&str]) {
     let inventory = Report::Inventory {
@@ -120,4 +124,88 @@ async fn only_the_source_can_report_a_move_as_complete() {
             expected
         );
     }
+}
+
+async fn join(store: &Store, id: &str, hostname: &str) {
+    let description = NodeDescription {
+        hostname: hostname.into(),
+        ..NodeDescription::default()
+    };
+    let node = Node {
+        id: id.into(),
+        description: Some(description),
+        ..Node::default()
+    };
+    store.update(|tx| tx.create_node(node)).await.unwrap();
+}
+
+/// Creates the service `db` with the volume `data`. Returns a task of it, and its claim on node `a`, which is not stored.
+async fn database(store: &Store) -> (Task, Claim) {
+    join(store, "a", "first").await;
+    join(store, "b", "second").await;
+    let mut container = ContainerSpec::with_image("db");
+    container.mounts.push(Mount {
+        r#type: mount::Type::Volume.into(),
+        source: "data".into(),
+        ..Mount::default()
+    });
+    let spec = ServiceSpec {
+        annotations: Some(Annotations::named("db")),
+        task: Some(TaskSpec::with_container(container).into()),
+        ..ServiceSpec::default()
+    };
+    let task = Task {
+        service_id: "s1".into(),
+        slot: 1,
+        spec: spec.task.clone(),
+        ..Task::default()
+    };
+    let service = Service {
+        id: "s1".into(),
+        spec: Some(spec),
+        ..Service::default()
+    };
+    store.update(|tx| tx.create_service(service)).await.unwrap();
+    let claim = Claim {
+        source: "data".into(),
+        service: "db".into(),
+        slot: 1,
+        node: "a".into(),
+        hostname: "first".into(),
+        since: store
+            .update(|tx| Ok::<_, skep_store::TxError>(tx.now().seconds))
+            .await
+            .unwrap(),
+        ..Claim::default()
+    };
+    (task, claim)
+}
+
+fn levels(store: &Store) -> Vec<Level> {
+    let found = problems::all(&store.view());
+    found.iter().map(|problem| problem.level).collect()
+}
+
+#[tokio::test]
+async fn data_on_a_removed_node_is_only_a_warning_for_the_service_that_had_it() {
+    let store = Store::in_memory();
+    let (task, mut claim) = database(&store).await;
+    claim.left_on.insert("b".into(), "second".into());
+    store.update(|tx| claim.put(tx)).await.unwrap();
+    assert_eq!(levels(&store), [Level::Bad]);
+    assert!(problems::of_task(&store.view(), &task).is_some());
+
+    store.update(|tx| tx.remove_node("b")).await.unwrap();
+    assert_eq!(levels(&store), [Level::Odd]);
+    assert_eq!(problems::of_task(&store.view(), &task), None);
+
+    // The claim is from an earlier service of this name.
+    claim.since -= 3600;
+    store.update(|tx| claim.put(tx)).await.unwrap();
+    assert_eq!(levels(&store), []);
+
+    join(&store, "c", "second").await;
+    assert_eq!(levels(&store), []);
+    list(&store, "c", &["data"]).await;
+    assert_eq!(levels(&store), [Level::Bad]);
 }
