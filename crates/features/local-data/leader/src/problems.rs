@@ -1,10 +1,10 @@
-//! Reports slots that run without their data, moves, and services whose common volume is split over nodes.
+//! Reports slots that run without their data, moves, and volumes that exist on several nodes by accident.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use skep_local_data::Phase;
 use skep_manager::local_data::{
-    Claim, DataMove, DataSlot, NodeVolume, describe, hostname, is_path, is_per_node,
+    Claim, DataMove, DataSlot, NodeVolume, describe, hostname, is_path, is_per_node, tasks_with,
 };
 use skep_objects::DATA_LABEL;
 use skep_objects::problems::{Level, Problem, Subject, list};
@@ -35,7 +35,16 @@ pub fn all(view: &View) -> Vec<Problem> {
         .iter()
         .filter(|(source, _)| !is_per_node(source))
         .filter_map(|(source, users)| split(source, users));
-    left.chain(moves).chain(splits).collect()
+    // During a move, both nodes have the volume.
+    let moving: BTreeSet<_> = DataMove::all(view)
+        .flatten()
+        .flat_map(|moving| moving.sources)
+        .collect();
+    let strays = by_source
+        .iter()
+        .filter(|(source, _)| !moving.contains(*source))
+        .filter_map(|(source, users)| stray_volume(view, source, users));
+    left.chain(moves).chain(splits).chain(strays).collect()
 }
 
 /// What `service ps` shows for a task that runs.
@@ -185,5 +194,38 @@ fn split(source: &str, users: &[(DataSlot, Claim)]) -> Option<Problem> {
              volumes of that service behind. The label {DATA_LABEL}={source} keeps new tasks there"
         ),
         ..problem(false, format!("split of {source}"), slots())
+    })
+}
+
+/// A container that names a service's volume on another node gets a new one, as a host's backup job does after a drain.
+fn stray_volume(view: &View, source: &str, users: &[(DataSlot, Claim)]) -> Option<Problem> {
+    let is_required = |slot: &DataSlot| slot.use_of(source).is_some_and(|data| data.is_required);
+    let (slot, claim) = users.iter().find(|(slot, _)| is_required(slot))?;
+    let mut known = BTreeSet::new();
+    for (_, claim) in users {
+        known.insert(&claim.node);
+        known.extend(claim.left_on.keys());
+    }
+    // The doctor lists unreadable records separately.
+    let mut volumes = NodeVolume::local(view, source).ok()?;
+    // Older ones were there when the slot got its node, and were judged then.
+    volumes.retain(|volume| volume.content.modified > claim.since && !known.contains(&volume.node));
+    volumes.retain(|volume| view.node(&volume.node).is_some());
+    volumes.retain(|volume| tasks_with(view, source, &volume.node).next().is_none());
+    if volumes.is_empty() {
+        return None;
+    }
+    let hosts = list(volumes.iter().map(|volume| hostname(view, &volume.node)));
+    let here = &claim.hostname;
+    Some(Problem {
+        text: format!("There is another volume {source} on {hosts}"),
+        why: format!(
+            "containers there, such as backup jobs, do not see the data of {}, which is on {here}",
+            slot.name()
+        ),
+        advice: format!(
+            "run them on {here}, or use `skep volume backup`. Removing the volume on {hosts} ends this warning"
+        ),
+        ..problem(false, format!("stray volume {source}"), [slot])
     })
 }

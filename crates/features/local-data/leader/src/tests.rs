@@ -209,3 +209,30 @@ async fn data_on_a_removed_node_is_only_a_warning_for_the_service_that_had_it() 
     list(&store, "c", &["data"]).await;
     assert_eq!(levels(&store), [Level::Bad]);
 }
+
+#[tokio::test]
+async fn a_volume_that_is_created_away_from_the_data_is_a_warning_until_its_removal() {
+    let store = Store::in_memory();
+    let (_, claim) = database(&store).await;
+    store.update(|tx| claim.put(tx)).await.unwrap();
+    for (node, seconds_later, expected) in [
+        ("a", Some(60), None),
+        ("b", Some(-60), None),
+        ("b", Some(60), Some(Level::Odd)),
+        ("b", None, None),
+    ] {
+        list(&store, node, &[]).await;
+        let content = seconds_later.map(|seconds| Content {
+            modified: claim.since + seconds,
+            ..Content::default()
+        });
+        let name = "data".into();
+        let report = Report::Volume { name, content };
+        reports::store(&store, node, report).await.unwrap();
+        assert_eq!(
+            levels(&store),
+            Vec::from_iter(expected),
+            "{node} {seconds_later:?}"
+        );
+    }
+}
