@@ -49,7 +49,6 @@ const VIEWER: &[&str] = &[
     "GET containers/**/top",
     "GET containers/**/stats",
     "GET containers/**/logs",
-    "GET containers/**/changes",
 ];
 
 const OPERATOR: &[&str] = &[
@@ -63,6 +62,7 @@ const OPERATOR: &[&str] = &[
     "POST containers/prune",
     "DELETE containers/**",
     "GET containers/**/archive",
+    "GET containers/**/changes",
     "GET containers/**/export",
     "GET containers/**/files",
     "GET containers/**/attach/ws",
@@ -256,6 +256,7 @@ mod tests {
             (Method::GET, "services/web/logs", Some(Viewer)),
             (Method::GET, "containers/c/json", Some(Viewer)),
             (Method::GET, "containers/c/archive", Some(Operator)),
+            (Method::GET, "containers/c/changes", Some(Operator)),
             (Method::GET, "containers/c/json/archive", Some(Operator)),
             (Method::GET, "containers/c/attach/ws", Some(Operator)),
             (Method::GET, "images/a/b:1/json", Some(Viewer)),
