@@ -3,6 +3,7 @@
 mod alerts;
 mod doctor;
 mod dump;
+mod logs;
 mod metrics;
 mod problems;
 

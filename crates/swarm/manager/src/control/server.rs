@@ -18,6 +18,7 @@ use super::{
 };
 use crate::engines::{Engines, ObjectCauses};
 use crate::leader_part::LeaderPart;
+use crate::logbroker::LogBroker;
 use crate::{ca, leader_part::LateStore, service::LeaderServices};
 
 /// The leader's control API.
@@ -30,6 +31,8 @@ pub struct ControlServer {
     services: LeaderServices,
     /// The nodes' reports. None in tests without nodes.
     engines: Option<LeaderPart<Engines>>,
+    /// None in tests without logs.
+    logs: Option<LeaderPart<LogBroker>>,
 }
 
 /// Adds what the primary of a replicated volume reports of its backups to the volume's status.
@@ -62,6 +65,7 @@ impl ControlServer {
             identity: None,
             services: LeaderServices::default(),
             engines: None,
+            logs: None,
         }
     }
 
@@ -77,6 +81,18 @@ impl ControlServer {
     pub(crate) fn with_engines(mut self, engines: LeaderPart<Engines>) -> Self {
         self.engines = Some(engines);
         self
+    }
+
+    /// Lets clients inspect a deleted task while they read its log.
+    #[must_use]
+    pub(crate) fn with_logs(mut self, logs: LeaderPart<LogBroker>) -> Self {
+        self.logs = Some(logs);
+        self
+    }
+
+    fn logged_task(&self, id: &str) -> Option<GetTaskResponse> {
+        let task = self.logs.as_ref()?.get().ok()?.logged_task(id)?;
+        Some(GetTaskResponse { task: Some(task) })
     }
 
     fn object_causes(&self) -> ObjectCauses {
@@ -181,7 +197,8 @@ control_api! {
 
     get_task(GetTaskRequest) -> GetTaskResponse =
         |s, asked| {
-            let mut found = task::get(&s.store.get()?.view(), &asked)?;
+            let stored = task::get(&s.store.get()?.view(), &asked);
+            let mut found = stored.or_else(|error| s.logged_task(&asked.task_id).ok_or(error))?;
             s.explain(found.task.as_mut_slice());
             answer(Ok(found))
         };

@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use parking_lot::{Mutex, MutexGuard};
 use skep_objects::swarmkit::{
     LogContext, LogSelector, LogSubscriptionOptions, SubscribeLogsMessage, SubscriptionMessage,
+    Task,
 };
 use skep_store::{Event, Object, Store, Watch};
 use tokio::sync::mpsc;
@@ -13,6 +14,7 @@ use tonic::Status;
 
 use super::{
     deleted_tasks::DeletedTasks,
+    logged_tasks::LoggedTasks,
     selection::{is_selected, select},
     subscription::Subscription,
 };
@@ -39,6 +41,7 @@ struct State {
     listeners: BTreeMap<String, (u64, Listener)>,
     last_listener: u64,
     deleted_tasks: DeletedTasks,
+    logged_tasks: LoggedTasks,
 }
 
 impl LogBroker {
@@ -129,7 +132,7 @@ impl LogBroker {
     }
 
     /// Whether to forward a line from this node, because the line belongs to one of its tasks.
-    /// Drops lines of unknown tasks, and refuses those of other nodes' tasks.
+    /// Drops lines of unknown tasks, and refuses those of other nodes' tasks. Remembers the task for [`Self::logged_task`].
     pub fn is_own(
         &self,
         node: &str,
@@ -142,21 +145,23 @@ impl LogBroker {
         if context.node_id != node || view.node(node).is_none() {
             return Err(refused());
         }
-        let is_its = |on: &str, of: &str| on == node && of == context.service_id;
         let id = &context.task_id;
-        let known = match view.task(id) {
-            Some(task) => Some(is_its(&task.node_id, &task.service_id)),
-            None => {
-                let state = self.state();
-                let deleted_tasks = state.deleted_tasks.find(id);
-                deleted_tasks.map(|(node, service)| is_its(node, service))
-            }
+        let mut state = self.state();
+        let Some(task) = view.task(id).or(state.deleted_tasks.find(id)).cloned() else {
+            return Ok(subscription.selector.task_ids.contains(id));
         };
-        match known {
-            Some(true) => Ok(true),
-            Some(false) => Err(refused()),
-            None => Ok(subscription.selector.task_ids.contains(id)),
+        if task.node_id.as_str() != node || task.service_id.as_str() != context.service_id {
+            return Err(refused());
         }
+        state.logged_tasks.note(task);
+        Ok(true)
+    }
+
+    /// The last known state of a task whose lines were forwarded recently, even if it was deleted since.
+    pub fn logged_task(&self, id: &str) -> Option<Task> {
+        let state = self.state();
+        let logged = state.logged_tasks.find(id)?;
+        Some(Task::clone(state.deleted_tasks.find(id).unwrap_or(logged)))
     }
 
     /// Runs a subscription until it ends.

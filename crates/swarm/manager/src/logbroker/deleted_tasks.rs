@@ -1,27 +1,31 @@
 //! Recently deleted tasks. Their nodes may still be sending their logs.
 
 use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
 
-use skep_objects::{Text, swarmkit::Task};
+use skep_objects::swarmkit::Task;
 
 /// The number of tasks to remember.
 const MAX_TASKS: usize = 4096;
 
-/// The tasks that were deleted last, with their nodes and services.
+/// The tasks that were deleted last.
 #[derive(Debug, Default)]
 pub struct DeletedTasks {
-    tasks: HashMap<String, (Text, Text)>,
+    tasks: HashMap<String, Arc<Task>>,
     order: VecDeque<String>,
 }
 
 impl DeletedTasks {
     /// Adds a deleted task.
-    pub fn note(&mut self, task: &Task) {
+    pub fn note(&mut self, task: &Arc<Task>) {
         if task.node_id.is_empty() {
             return;
         }
-        let of = (task.node_id.clone(), task.service_id.clone());
-        if self.tasks.insert(task.id.clone(), of).is_none() {
+        if self
+            .tasks
+            .insert(task.id.clone(), Arc::clone(task))
+            .is_none()
+        {
             self.order.push_back(task.id.clone());
         }
         if self.order.len() > MAX_TASKS
@@ -31,8 +35,8 @@ impl DeletedTasks {
         }
     }
 
-    /// Returns the node and the service of a deleted task.
-    pub fn find(&self, task: &str) -> Option<&(Text, Text)> {
+    /// Returns a deleted task.
+    pub fn find(&self, task: &str) -> Option<&Arc<Task>> {
         self.tasks.get(task)
     }
 }

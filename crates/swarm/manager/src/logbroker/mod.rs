@@ -6,11 +6,13 @@
 //! - [`subscription`]: one subscription. [`delivery_progress`]: how much of each log its subscriber has
 //!   received.
 //! - [`deleted_tasks`]: deleted tasks whose nodes may still send their logs.
+//! - [`logged_tasks`]: tasks that clients may still inspect because of their lines.
 //! - [`server`]: SwarmKit's Logs and LogBroker services.
 
 mod broker;
 mod deleted_tasks;
 mod delivery_progress;
+mod logged_tasks;
 mod selection;
 mod server;
 mod subscription;

@@ -91,7 +91,8 @@ impl Manager {
         let control = ControlServer::new(late.clone(), Arc::new(quorum.clone()))
             .with_identity(config.identity.clone())
             .with_services(config.services.clone())
-            .with_engines(parts.engines.clone());
+            .with_engines(parts.engines.clone())
+            .with_logs(parts.logs.clone());
         let (stop_serving, tasks) = (CancellationToken::new(), TaskTracker::new());
         let services = server::Services {
             identity: config.identity.clone(),

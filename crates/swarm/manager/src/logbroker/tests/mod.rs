@@ -205,5 +205,10 @@ async fn lines_count_as_their_nodes_own_as_far_as_anybody_knows() {
     assert_eq!(is_own("n2", "t1", "s1"), None);
     assert_eq!(is_own("n1", "invented", "s1"), Some(false));
     assert_eq!(is_own("n1", "asked", "s1"), Some(true));
+
+    assert!(broker.logged_task("t2").is_some());
+    tokio::time::pause();
+    tokio::time::advance(std::time::Duration::from_secs(600)).await;
+    assert!(broker.logged_task("t2").is_none());
     broker.stop().await;
 }
