@@ -3,6 +3,7 @@
 use skep_middleware::table::{HeaderChange, Middleware, Rule, Scheme};
 use skep_middleware::{Template, check_middleware};
 
+use super::ignored::{is_ignored, is_ignored_option};
 use super::matchers::{self, Scope};
 use super::tree::{Directive, LabelError};
 
@@ -104,6 +105,7 @@ fn sorted<'a>(block: &'a Directive, site: &Directive) -> Result<Vec<Sorted<'a>>,
     let mut sorted: Vec<Sorted<'a>> = Vec::new();
     for directive in block
         .children()
+        .filter(|directive| !is_ignored(directive))
         .filter(|it| !is_site || it.name != "tls" && !it.name.starts_with('@'))
     {
         let name = if directive.name == "handle_path" {
@@ -210,8 +212,7 @@ fn reverse_proxy(
             "header_up" | "header_down" => {
                 branch.middlewares.push(middleware(option, &option.words)?)
             }
-            // Responses are never buffered.
-            "flush_interval" => {}
+            _ if is_ignored_option(option) => {}
             _ => return Err(option.error("unsupported directive")),
         }
     }

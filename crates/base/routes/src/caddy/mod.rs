@@ -1,6 +1,7 @@
 //! Parses caddy-docker-proxy labels: `caddy`, or `caddy_0`, `caddy_1` for several sites.
 
 mod directives;
+mod ignored;
 mod matchers;
 mod tree;
 

@@ -307,3 +307,28 @@ fn no_label_causes_a_panic() {
         }
     }
 }
+
+#[test]
+fn caddy_settings_that_restrict_nothing_leave_a_site_enabled() {
+    for (label, value, errors) in [
+        ("caddy.reverse_proxy.stream_close_delay", "5m", 0),
+        ("caddy.reverse_proxy.health_uri", "/up", 0),
+        ("caddy.reverse_proxy.lb_policy", "least_conn", 0),
+        ("caddy.reverse_proxy.transport.read_timeout", "1m", 0),
+        ("caddy.log.output", "stdout", 0),
+        ("caddy.reverse_proxy.lb_policy", "cookie", 1),
+        ("caddy.reverse_proxy.unhealthy_request_count", "10", 1),
+        ("caddy.reverse_proxy.transport.tls", "", 1),
+        ("caddy.reverse_proxy.transport", "fastcgi", 1),
+        ("caddy.request_body.max_size", "1MB", 1),
+    ] {
+        let labels = [
+            ("caddy", "a.test"),
+            ("caddy.reverse_proxy", "{{upstreams 80}}"),
+            ("caddy.reverse_proxy.transport", "http"),
+            (label, value),
+        ];
+        let found = problems(&sites(&[service("a", &labels)]));
+        assert_eq!(found.len(), errors, "{label}={value}: {found:?}");
+    }
+}
