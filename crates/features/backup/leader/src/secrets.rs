@@ -11,6 +11,7 @@ use skep_objects::BACKUP_SECRET_LABEL;
 use skep_objects::labels::STACK;
 use skep_objects::problems::{Level, Problem, Subject};
 use skep_objects::swarmkit::NodeRole;
+use skep_store::records::UnreadableRecord;
 use skep_store::{StoreObject as _, View};
 use tonic::Status;
 
@@ -83,7 +84,7 @@ pub(super) fn content(view: &View, name: &str) -> Result<Vec<u8>, Status> {
 }
 
 /// Only labels that were set through a manager count. Managers have all secrets anyway.
-pub(super) fn is_granted(view: &View, node: &str, secret: &str) -> bool {
+pub(super) fn is_granted(view: &View, node: &str, secret: &str) -> Result<bool, UnreadableRecord> {
     let names_it = |labels: &BTreeMap<String, String>| {
         (labels.get(BACKUP_SECRET_LABEL)).is_some_and(|it| it.trim() == secret)
     };
@@ -99,10 +100,47 @@ pub(super) fn is_granted(view: &View, node: &str, secret: &str) -> bool {
         .flat_map(|task| mounts(task.spec.as_deref()))
         .chain(services.flat_map(|it| volume_mounts(it)))
         .filter_map(|mount| mount.volume_options.as_ref());
-    let is_replica = view.volumes().any(|volume| {
-        let annotations = volume.annotations();
-        annotations.is_some_and(|it| names_it(&it.labels))
-            && ReplicaSet::of(volume).is_ok_and(|it| it.is_some_and(|it| it.has(node)))
-    });
-    is_manager || is_replica || mounted.any(|it| names_it(&it.labels))
+    if is_manager || mounted.any(|options| names_it(&options.labels)) {
+        return Ok(true);
+    }
+    // A volume that cannot be read matters only if no other one grants the secret.
+    let mut answer = Ok(false);
+    for volume in view.volumes() {
+        if !volume
+            .annotations()
+            .is_some_and(|own| names_it(&own.labels))
+        {
+            continue;
+        }
+        match ReplicaSet::of(volume) {
+            Ok(Some(replica_set)) if replica_set.has(node) => return Ok(true),
+            Ok(_) => {}
+            Err(error) => answer = Err(error),
+        }
+    }
+    answer
+}
+
+#[cfg(test)]
+mod tests {
+    use skep_manager::volumes::replicated::tests::undecodable_volume;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn an_undecodable_state_is_an_error_only_for_the_secret_of_its_volume() {
+        let mut volume = undecodable_volume();
+        let annotations = volume
+            .spec
+            .get_or_insert_default()
+            .annotations
+            .get_or_insert_default();
+        annotations
+            .labels
+            .insert(BACKUP_SECRET_LABEL.into(), "keys".into());
+        let store = skep_store::Store::in_memory();
+        store.update(|tx| tx.create_volume(volume)).await.unwrap();
+        assert!(is_granted(&store.view(), "n1", "keys").is_err());
+        assert!(!is_granted(&store.view(), "n1", "other").unwrap());
+    }
 }

@@ -91,7 +91,9 @@ impl Diagnostics for VolumeBackups {
 impl BackupSecrets for VolumeBackups {
     async fn get(&self, request: Request<String>) -> Result<Response<Vec<u8>>, Status> {
         let (view, name) = (self.0.get()?.view(), request.get_ref());
-        if !secrets::is_granted(&view, &skep_rpc::caller_of(&request)?.node_id, name) {
+        let is_granted = secrets::is_granted(&view, &skep_rpc::caller_of(&request)?.node_id, name)
+            .map_err(|error| Status::failed_precondition(error.to_string()))?;
+        if !is_granted {
             return Err(Status::permission_denied(
                 "this node gets it only for a replicated volume, or one that a task here mounts with that label",
             ));

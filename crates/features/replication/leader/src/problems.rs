@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use skep_lease::messages::Reports;
-use skep_lease::{SyncMode, replica_set, status};
+use skep_lease::{ReplicaSet, SyncMode, VolumeRecord as _, replica_set, status};
 use skep_objects::problems::{Level, Problem};
 use skep_objects::swarmkit::Volume;
 use tokio::time::Instant;
@@ -37,6 +37,18 @@ pub(crate) fn describe(volume: &Volume, reports: &Reports) -> Option<String> {
     Some(format!(
         "{}; {effect}",
         why.as_deref().unwrap_or("no replica is the standby yet")
+    ))
+}
+
+/// Everything else leaves such a volume as it is, so this is its only problem.
+fn unreadable(volume: &Volume) -> Option<Problem> {
+    let why = ReplicaSet::of(volume).err()?.to_string();
+    Some(risks::about(
+        volume,
+        Level::Bad,
+        "state",
+        "cannot fail over",
+        why,
     ))
 }
 
@@ -76,6 +88,7 @@ impl ReplicatedVolumes {
         let mut found: Vec<_> = lasting.filter_map(|(id, _)| self.problem(id)).collect();
         let view = self.store.view();
         for volume in view.volumes().filter(|it| !it.pending_delete) {
+            found.extend(unreadable(volume));
             let Some((replica_set, copies)) = read(volume) else {
                 continue;
             };
@@ -94,5 +107,17 @@ impl ReplicatedVolumes {
         let lost = heard.lost_writes.iter();
         found.extend(lost.filter_map(|(node, names)| risks::lost_writes(view.node(node)?, names)));
         found
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use skep_manager::volumes::replicated::tests::undecodable_volume;
+
+    use super::*;
+
+    #[test]
+    fn a_state_that_cannot_be_decoded_is_a_problem() {
+        assert!(unreadable(&undecodable_volume()).unwrap().needs_operator());
     }
 }

@@ -185,14 +185,20 @@ impl Planner {
 
 /// The other replicated volumes of a volume's task. Without a task they stay, as long as they name this one too.
 fn siblings(view: &View, id: &str, task: Option<&Task>, replica_set: &ReplicaSet) -> Vec<String> {
-    let state = |other: &str| Some(read(view.volume(other)?)?.0);
     let mut all: Vec<String> = match task {
         Some(task) => task.volumes.iter().map(|it| it.id.clone()).collect(),
         None => replica_set.siblings.clone(),
     };
     all.retain(|other| {
-        let is_mutual = |it: ReplicaSet| task.is_some() || it.siblings.iter().any(|it| it == id);
-        other != id && state(other).is_some_and(is_mutual)
+        let Some(volume) = view.volume(other).filter(|_| other != id) else {
+            return false;
+        };
+        match ReplicaSet::of(volume) {
+            Ok(Some(state)) => task.is_some() || state.siblings.iter().any(|sibling| sibling == id),
+            Ok(None) => false,
+            // Otherwise this volume could fail over without it.
+            Err(_) => true,
+        }
     });
     all.sort();
     all.dedup();
@@ -291,5 +297,22 @@ impl Surroundings for PlanContext<'_> {
             (is_unfit, !siblings.contains(&node.id), is_refused, count)
         });
         best.map(|node| node.id.clone())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_volume_whose_state_cannot_be_decoded_stays_in_its_consistency_group() {
+        let store = skep_store::Store::in_memory();
+        let volume = nodes::tests::undecodable_volume();
+        store.update(|tx| tx.create_volume(volume)).await.unwrap();
+        let own = ReplicaSet {
+            siblings: vec!["v1".to_owned(), "removed".to_owned()],
+            ..ReplicaSet::default()
+        };
+        assert_eq!(siblings(&store.view(), "v2", None, &own), ["v1"]);
     }
 }

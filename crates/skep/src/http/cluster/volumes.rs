@@ -164,13 +164,14 @@ pub async fn remove(call: &Call, reference: &str, force: bool) -> Result<bool> {
     let Some(volume) = find(call, reference).await? else {
         return Ok(false);
     };
+    let replica_set = skep_lease::ReplicaSet::of(&volume)
+        .map_err(|error| ApiError::internal(format!("volume {reference}: {error}")))?;
     let request = proto::RemoveVolumeRequest {
         volume_id: volume.id.clone(),
         force,
     };
     ask!(call.api.manager()?, remove_volume, request)?;
     // Its name should be free when the command returns. Nodes that are down delete it when they are back.
-    let replica_set = skep_lease::ReplicaSet::of(&volume).ok().flatten();
     if replica_set.is_some_and(|it| force || it.members.iter().all(|member| !member.is_down)) {
         let gone = async {
             while let Ok(Some(_)) = find(call, &volume.id).await {

@@ -37,8 +37,14 @@ pub struct ControlServer {
 
 /// Adds what the primary of a replicated volume reports of its backups to the volume's status.
 fn add_backup_error(volume: &mut Volume, causes: &ObjectCauses) {
-    let replica_set = ReplicaSet::of(volume).ok().flatten();
-    let error = replica_set.and_then(|it| causes.of_volume(volume.name(), it.primary()?));
+    let error = match ReplicaSet::of(volume) {
+        Ok(state) => {
+            state.and_then(|state| causes.of_volume(volume.name(), state.primary()?).cloned())
+        }
+        Err(error) => Some(format!(
+            "the node that makes its backups is unknown: {error}"
+        )),
+    };
     if let Some(error) = error
         && let Some(Ok(mut status)) =
             notes::get(volume, STATUS_NOTE).map(serde_json::from_str::<serde_json::Value>)
@@ -306,4 +312,19 @@ control_api! {
         };
     remove_volume(RemoveVolumeRequest) -> RemoveVolumeResponse =
         |s, asked| s.write(|tx| volume::remove(tx, &asked)).await;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::volumes::replicated::tests::undecodable_volume;
+
+    #[test]
+    fn backups_do_not_look_fine_while_the_state_cannot_be_decoded() {
+        let mut volume = undecodable_volume();
+        notes::set(&mut volume, STATUS_NOTE, Some("{}"));
+        add_backup_error(&mut volume, &ObjectCauses::default());
+        let status = notes::get(&volume, STATUS_NOTE).unwrap();
+        assert!(status.contains("cannot be decoded"), "{status}");
+    }
 }

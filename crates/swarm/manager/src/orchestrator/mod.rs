@@ -220,10 +220,12 @@ impl Stage for Orchestrator {
             Some(Object::Node(node)) => self.observe_node(event, node, view),
             Some(Object::Cluster(cluster)) => self.observe_cluster(event, cluster, view),
             Some(Object::Volume(volume)) => {
-                // Its update may wait for the volume's conversion.
-                let state = ReplicaSet::of(volume).ok().flatten();
-                let user = state.and_then(|it| it.conversion);
-                if let Some(service) = user.and_then(|_| service_with(view, volume.name(), None)) {
+                // Its update may wait for the volume's conversion, and has to pause if the state cannot be decoded.
+                let affects_update = match ReplicaSet::of(volume) {
+                    Ok(state) => state.is_some_and(|state| state.conversion.is_some()),
+                    Err(_) => true,
+                };
+                if affects_update && let Some(service) = service_with(view, volume.name(), None) {
                     self.mark(&service.id, false);
                 }
             }

@@ -118,7 +118,14 @@ fn eviction(volume: &Volume, task: &Task) -> Option<String> {
     if volume.spec.as_ref()?.availability() == VolumeAvailability::Drain {
         return Some(format!("volume {} is drained", volume.name()));
     }
-    let replica_set = ReplicaSet::of(volume).ok()??;
+    let replica_set = match ReplicaSet::of(volume) {
+        Ok(state) => state?,
+        // Its node gets no lease, so the task would wait without a reason. One whose container may run is left alone.
+        Err(error) => {
+            let has_not_started = task.observed_state() < TaskState::Starting;
+            return has_not_started.then(|| format!("volume {}: {error}", volume.name()));
+        }
+    };
     let member = replica_set
         .unusable()
         .find(|it| *it.node == *task.node_id)?;
@@ -196,5 +203,29 @@ impl Stage for VolumePublisher {
             })?;
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use skep_objects::swarmkit::TaskStatus;
+
+    use super::*;
+
+    #[test]
+    fn an_undecodable_state_rejects_only_tasks_that_have_not_started() {
+        let why = |state| {
+            let task = Task {
+                status: Some(TaskStatus::with_state(state)),
+                ..Task::default()
+            };
+            eviction(&replicated::tests::undecodable_volume(), &task)
+        };
+        assert!(
+            why(TaskState::Preparing)
+                .unwrap()
+                .contains("cannot be decoded")
+        );
+        assert_eq!(why(TaskState::Running), None);
     }
 }
