@@ -4,12 +4,12 @@
 //! task's, or one that a user requests on a node.
 
 use base64::Engine as _;
-use base64::engine::general_purpose::URL_SAFE;
-use serde_json::json;
+use base64::engine::general_purpose::{URL_SAFE, URL_SAFE_NO_PAD};
+use serde_json::{Value, json};
 pub use skep_objects::REGISTRY_LABEL;
 pub use skep_objects::REGISTRY_USER_LABEL as USER_LABEL;
 use skep_objects::reference::{DEFAULT_DOMAIN, Reference};
-use skep_objects::swarmkit::{Secret, Task, task_spec::Runtime};
+use skep_objects::swarmkit::{ContainerSpec, Secret, Task};
 use skep_store::{StoreObject as _, View};
 
 fn label<'a>(secret: &'a Secret, name: &str) -> Option<&'a str> {
@@ -36,40 +36,77 @@ fn domain(address: &str) -> &str {
 
 /// The value of the header `X-Registry-Auth` for an image, if the swarm has credentials for its registry.
 pub fn credentials_for(view: &View, image: &str) -> Option<String> {
-    let mut known = view
-        .secrets()
-        .filter_map(|secret| Some((registry_of(secret)?, secret)))
-        .peekable();
-    known.peek()?;
-    let reference = Reference::parse(image).ok()?;
-    // A new password is a new secret, which is created before the old one is removed.
-    let (registry, secret) = known
-        .filter(|(registry, _)| *registry == reference.domain())
-        .max_by_key(|(_, secret)| secret.version())?;
-    let password = std::str::from_utf8(&secret.spec.as_ref()?.data).ok()?;
-    let credentials = json!({
-        "username": label(secret, USER_LABEL).unwrap_or_default(),
-        "password": password,
-        "serveraddress": registry,
-    });
-    Some(URL_SAFE.encode(credentials.to_string()))
+    header(stored_logins(view, image))
 }
 
-/// The task as it is sent to its node: with credentials for its image, if it has none of its own.
+/// The same for a service's image. Its own login comes first, and the swarm's are tried if the registry refuses that.
+pub fn credentials_of(view: &View, container: &ContainerSpec) -> Option<String> {
+    let options = container.pull_options.as_ref();
+    let own = options.map_or("", |options| &options.registry_auth);
+    let mut logins = stored_logins(view, &container.image);
+    if logins.is_empty() {
+        return (!own.is_empty()).then(|| own.to_owned());
+    }
+    logins.splice(..0, decode_login(own));
+    header(logins)
+}
+
+/// The swarm's logins for an image's registry. A new password is a new secret, so the newest comes first.
+fn stored_logins(view: &View, image: &str) -> Vec<Value> {
+    let mut secrets: Vec<_> = view
+        .secrets()
+        .filter_map(|secret| Some((registry_of(secret)?, secret)))
+        .collect();
+    if secrets.is_empty() {
+        return Vec::new();
+    }
+    let Ok(reference) = Reference::parse(image) else {
+        return Vec::new();
+    };
+    secrets.retain(|(registry, _)| *registry == reference.domain());
+    secrets.sort_by_key(|(_, secret)| std::cmp::Reverse(secret.version()));
+    let logins = secrets.into_iter().filter_map(|(registry, secret)| {
+        let password = std::str::from_utf8(&secret.spec.as_ref()?.data).ok()?;
+        Some(json!({
+            "username": label(secret, USER_LABEL).unwrap_or_default(),
+            "password": password,
+            "serveraddress": registry,
+        }))
+    });
+    logins.collect()
+}
+
+/// The login in a client's header. A client that is not logged in sends an object without one.
+fn decode_login(header: &str) -> Option<Value> {
+    let url_safe = header
+        .trim_end_matches('=')
+        .replace('+', "-")
+        .replace('/', "_");
+    let login: Value = serde_json::from_slice(&URL_SAFE_NO_PAD.decode(url_safe).ok()?).ok()?;
+    let has_login = login.as_object()?.iter().any(|(key, value)| {
+        let is_set = value.as_str().is_some_and(|text| !text.is_empty());
+        is_set && !key.eq_ignore_ascii_case("serveraddress")
+    });
+    has_login.then_some(login)
+}
+
+/// The first login, with the others under a key that dockerd and earlier releases ignore.
+fn header(logins: Vec<Value>) -> Option<String> {
+    let mut logins = logins.into_iter();
+    let mut first = logins.next()?;
+    if logins.len() > 0 {
+        first["fallbacks"] = logins.collect();
+    }
+    Some(URL_SAFE.encode(first.to_string()))
+}
+
+/// The task as it is sent to its node: with all credentials for its image.
 pub fn with_credentials(view: &View, task: &Task) -> Task {
     let mut task = task.clone();
-    let given = match task.spec.as_ref().and_then(|spec| spec.runtime.as_ref()) {
-        Some(Runtime::Container(container)) => {
-            let own = container.pull_options.as_ref();
-            own.is_none_or(|own| own.registry_auth.is_empty())
-                .then(|| credentials_for(view, &container.image))
-                .flatten()
-        }
-        Some(Runtime::Attachment(_) | Runtime::Generic(_)) | None => None,
-    };
-    if let Some(registry_auth) = given
+    let container = task.spec.as_ref().and_then(|spec| spec.container_spec());
+    if let Some(registry_auth) = container.and_then(|container| credentials_of(view, container))
         && let Some(spec) = &mut task.spec
-        && let Some(Runtime::Container(container)) = &mut spec.runtime
+        && let Some(container) = spec.container_spec_mut()
     {
         container.pull_options.get_or_insert_default().registry_auth = registry_auth;
     }
@@ -116,31 +153,37 @@ mod tests {
         }
     }
 
-    /// The password that a task gets.
-    fn password(view: &View, task: &Task) -> Option<String> {
+    /// The passwords that a task gets, in order.
+    fn passwords(view: &View, task: &Task) -> Vec<String> {
         let task = with_credentials(view, task);
-        let Some(Runtime::Container(container)) = task.spec.as_ref()?.runtime.as_ref() else {
-            return None;
+        let container = task.spec.as_ref().unwrap().container_spec().unwrap();
+        let Some(options) = &container.pull_options else {
+            return Vec::new();
         };
-        let auth = &container.pull_options.as_ref()?.registry_auth;
-        let json = URL_SAFE.decode(auth).ok()?;
-        let auth: serde_json::Value = serde_json::from_slice(&json).ok()?;
-        assert_eq!(auth["username"], "ann");
-        auth["password"].as_str().map(str::to_owned)
+        let first = decode_login(&options.registry_auth).unwrap();
+        let fallbacks = first["fallbacks"].as_array().into_iter().flatten();
+        std::iter::once(&first)
+            .chain(fallbacks)
+            .inspect(|login| assert_eq!(login["username"], "ann"))
+            .map(|login| login["password"].as_str().unwrap().to_owned())
+            .collect()
     }
 
     #[tokio::test]
-    async fn a_task_gets_the_newest_credentials_for_its_registry_unless_it_has_some() {
+    async fn a_task_gets_its_own_login_and_then_the_swarms_for_its_registry() {
         let store = Store::in_memory();
         add(&store, "s1", "https://registry.example:5000/v2/", "old").await;
         add(&store, "s2", "registry.example:5000", "new").await;
         add(&store, "s3", "https://index.docker.io/v1/", "hub").await;
         let view = store.view();
-        let of = |image: &str| password(&view, &task(image, None));
-        assert_eq!(of("registry.example:5000/shop:1").as_deref(), Some("new"));
-        assert_eq!(of("nginx").as_deref(), Some("hub"));
-        assert_eq!(of("registry.example/shop"), None);
-        let own = task("nginx", Some("mine"));
-        assert_eq!(with_credentials(&view, &own), own);
+        let of = |image: &str, own| passwords(&view, &task(image, own));
+        assert_eq!(of("registry.example:5000/shop:1", None), ["new", "old"]);
+        assert_eq!(of("nginx", None), ["hub"]);
+        assert!(of("registry.example/shop", None).is_empty());
+        let own = URL_SAFE.encode(r#"{"username":"ann","password":"mine"}"#);
+        assert_eq!(of("nginx", Some(&own)), ["mine", "hub"]);
+        assert_eq!(of("registry.example/shop", Some(&own)), ["mine"]);
+        let not_logged_in = URL_SAFE.encode(r#"{"serveraddress":"docker.io"}"#);
+        assert_eq!(of("nginx", Some(&not_logged_in)), ["hub"]);
     }
 }

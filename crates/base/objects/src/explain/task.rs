@@ -101,9 +101,10 @@ fn known(text: &str) -> Option<String> {
         return Some("was stopped: its health check failed".to_owned());
     }
     if let Some(image) = text.strip_prefix("No such image: ") {
-        return Some(format!(
-            "the image `{image}` was not found, or its registry requires a login"
-        ));
+        return Some(match image.split_once(' ') {
+            Some((image, reason)) => format!("the image `{image}` cannot be pulled {reason}"),
+            None => format!("the image `{image}` was not found, or its registry requires a login"),
+        });
     }
     if let Some((_, platforms)) = text.split_once("exec format error: ") {
         return Some(format!("cannot run on its node: {platforms}"));

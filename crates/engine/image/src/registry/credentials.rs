@@ -21,6 +21,8 @@ pub struct RegistryAuth {
     pub registrytoken: String,
     /// Whom they are for, where the client says so.
     pub serveraddress: String,
+    /// skep's own: the logins to try in order if the registry refuses this one. dockerd ignores the key.
+    pub fallbacks: Vec<RegistryAuth>,
 }
 
 impl std::fmt::Debug for RegistryAuth {
@@ -62,6 +64,36 @@ impl RegistryAuth {
         ]
         .iter()
         .all(|text| text.is_empty())
+    }
+
+    /// These logins, and then those of `other`.
+    #[must_use]
+    pub fn followed_by(self, other: &Self) -> Self {
+        let mut logins = self.logins();
+        for login in other.logins() {
+            if !logins.contains(&login) {
+                logins.push(login);
+            }
+        }
+        let mut logins = logins.into_iter();
+        match logins.next() {
+            Some(first) => Self {
+                fallbacks: logins.collect(),
+                ..first
+            },
+            None => self,
+        }
+    }
+
+    /// This login and its fallbacks, without those that are empty.
+    pub(super) fn logins(&self) -> Vec<Self> {
+        let all = std::iter::once(self).chain(&self.fallbacks);
+        all.filter(|login| !login.is_empty())
+            .map(|login| Self {
+                fallbacks: Vec::new(),
+                ..login.clone()
+            })
+            .collect()
     }
 
     /// Whether they were given explicitly for this host.

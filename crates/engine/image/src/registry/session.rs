@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -31,8 +32,10 @@ struct Inner {
     address: RegistryAddress,
     web: WebClient,
     reference: Reference,
-    /// The credentials that this registry may see.
-    auth: RegistryAuth,
+    /// The credentials that this registry may see, in the order in which they are tried.
+    logins: Vec<RegistryAuth>,
+    /// The position of the login in use.
+    login: AtomicUsize,
     access: Access,
     challenge: Mutex<Option<Challenge>>,
     /// By the repository that is asked about beside the session's own; none has the empty name.
@@ -97,10 +100,8 @@ impl Session {
         auth: &RegistryAuth,
         access: Access,
     ) -> Result<Self, ImageError> {
-        let auth = match address.is_mirror && !auth.is_for(address.host()) {
-            true => RegistryAuth::default(),
-            false => auth.clone(),
-        };
+        let mut logins = auth.logins();
+        logins.retain(|login| !address.is_mirror || login.is_for(address.host()));
         let web = web_client(&address, config, Caller::Node)?;
         let greeting = web.get(&format!("{}/v2/", address.url), None).await?;
         let challenge = match greeting.status {
@@ -111,7 +112,8 @@ impl Session {
             address,
             web,
             reference: reference.clone(),
-            auth,
+            logins,
+            login: AtomicUsize::new(0),
             access,
             challenge: Mutex::new(challenge),
             tokens: AsyncMutex::default(),
@@ -136,8 +138,37 @@ impl Session {
         )
     }
 
-    /// Sends a request. If the registry asks for new authentication, the request is repeated once.
+    /// Sends a request. If the registry refuses the login, the request is repeated with the next one.
     pub(super) async fn execute(&self, request: &Request<'_>) -> Result<Response, ImageError> {
+        loop {
+            let login = self.0.login.load(Ordering::Relaxed);
+            let result = self.execute_with_login(request).await;
+            let is_last = login + 1 >= self.0.logins.len();
+            let Some(reason) = refusal_of_login(&result).filter(|_| !is_last) else {
+                return result;
+            };
+            // Of concurrent requests that were refused, only the first changes the login.
+            let mut tokens = self.0.tokens.lock().await;
+            if self.0.login.fetch_max(login + 1, Ordering::Relaxed) == login {
+                tokens.clear();
+                let image = self.0.reference.familiar();
+                tracing::warn!(
+                    image,
+                    error = reason,
+                    "registry refused a login, trying the next one"
+                );
+            }
+        }
+    }
+
+    /// The login in use. It is empty if there is none.
+    fn auth(&self) -> RegistryAuth {
+        let login = self.0.logins.get(self.0.login.load(Ordering::Relaxed));
+        login.cloned().unwrap_or_default()
+    }
+
+    /// If the registry asks for new authentication, the request is repeated once.
+    async fn execute_with_login(&self, request: &Request<'_>) -> Result<Response, ImageError> {
         let web = &self.0.web;
         let mut is_last = !is_same_server(&request.url, &self.0.address.url);
         let sends_credentials = !is_last;
@@ -171,7 +202,7 @@ impl Session {
 
     /// What is to be shown with a request.
     async fn authorization(&self, request: &Request<'_>) -> Result<Option<String>, ImageError> {
-        let Inner { auth, web, .. } = &*self.0;
+        let auth = self.auth();
         if !auth.registrytoken.is_empty() {
             return Ok(Some(format!("Bearer {}", auth.registrytoken)));
         }
@@ -194,7 +225,10 @@ impl Session {
         if let Some(token) = known.filter(|token| Instant::now() < token.renew_at) {
             return Ok(Some(format!("Bearer {}", token.access)));
         }
-        let given = token::fetch(web, (&realm, &service), &self.scopes(from), auth).await?;
+        // The login may have changed while this request waited for the lock.
+        let auth = self.auth();
+        let scopes = self.scopes(from);
+        let given = token::fetch(&self.0.web, (&realm, &service), &scopes, &auth).await?;
         let token = given.map_err(|refusal| refusal.to(&quoted(&request.method, &request.url)))?;
         let authorization = format!("Bearer {}", token.access);
         tokens.insert(from.to_owned(), token);
@@ -207,19 +241,20 @@ impl Session {
             address,
             web,
             reference,
-            auth,
+            logins,
             challenge,
             ..
         } = &*self.0;
         let challenge = lock(challenge).clone();
-        if auth.is_empty() || challenge.is_none() {
+        if logins.is_empty() || challenge.is_none() {
             return false;
         }
         let anybody = Self(Arc::new(Inner {
             address: address.clone(),
             web: web.clone(),
             reference: reference.clone(),
-            auth: RegistryAuth::default(),
+            logins: Vec::new(),
+            login: AtomicUsize::new(0),
             access: Access {
                 class: "repository",
                 actions: "pull",
@@ -252,7 +287,20 @@ impl Session {
             }
         };
         self.0.tokens.lock().await.clear();
-        !(same && in_vain) && self.0.auth.registrytoken.is_empty()
+        !(same && in_vain) && self.auth().registrytoken.is_empty()
+    }
+}
+
+/// Why the registry or its token server has refused the login, if it has.
+fn refusal_of_login(result: &Result<Response, ImageError>) -> Option<String> {
+    match result {
+        Ok(response) => {
+            let status = response.status();
+            matches!(status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN)
+                .then(|| status.to_string())
+        }
+        Err(ImageError::Registry(reason)) => Some(reason.clone()),
+        Err(_) => None,
     }
 }
 

@@ -2,7 +2,7 @@
 
 use skep_local_data::{Assignments, MoveAssignment};
 use skep_manager::local_data::{DataMove, DataSlot, Inventory, PathSearch};
-use skep_manager::registries::credentials_for;
+use skep_manager::registries::credentials_of;
 use skep_objects::project_files::mount_target;
 use skep_objects::swarmkit::mount;
 use skep_store::View;
@@ -57,13 +57,7 @@ fn add_needs(view: &View, slot: &DataSlot, assignment: &mut MoveAssignment) -> O
         .task
         .as_ref()?
         .container_spec()?;
-    let own = container
-        .pull_options
-        .as_ref()
-        .map(|it| it.registry_auth.clone());
-    let auth = own
-        .filter(|it| !it.is_empty())
-        .or_else(|| credentials_for(view, &container.image));
+    let auth = credentials_of(view, container);
     assignment
         .images
         .insert(container.image.clone(), auth.unwrap_or_default());

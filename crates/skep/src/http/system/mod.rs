@@ -140,6 +140,7 @@ async fn login(call: &Call, auth: api::AuthConfig) -> Result<Response> {
         identitytoken: auth.identitytoken,
         registrytoken: auth.registrytoken,
         serveraddress: auth.serveraddress.clone(),
+        fallbacks: Vec::new(),
     };
     let images = call.api.images();
     let identity_token = images.login(&auth.serveraddress, &credentials).await?;

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use skep_image::{GcState, ImageError, Images, Progress, PullOptions, RegistryAuth};
+use skep_objects::ErrorKind;
 use skep_objects::platform::Platform;
 use skep_objects::reference::Reference;
 use skep_objects::swarmkit::ContainerSpec;
@@ -217,6 +218,20 @@ impl Puller {
     }
 }
 
+/// The error of a task whose image cannot be pulled. Docker's says only that the image is missing, which hides an
+/// expired login. So a task with credentials also shows the registry's answer.
+pub(super) fn task_error(spec: &ContainerSpec, error: &ImageError) -> String {
+    let missing = format!("No such image: {}", spec.image);
+    let options = spec.pull_options.as_ref();
+    let has_login = options.is_some_and(|options| !options.registry_auth.is_empty());
+    match error.kind() {
+        ErrorKind::NotFound if has_login => format!("{missing} ({error})"),
+        ErrorKind::NotFound => missing,
+        _ if error.is_unreachable() => missing,
+        _ => error.to_string(),
+    }
+}
+
 fn is_stale(cell: &AsyncMutex<Option<Instant>>) -> bool {
     match cell.try_lock() {
         Ok(at) => at.is_none_or(|until| until <= Instant::now()),
@@ -231,6 +246,18 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
+
+    #[test]
+    fn a_task_with_a_login_shows_why_the_registry_denied_it() {
+        let denied = ImageError::NotInRegistry("denied: the token has expired".to_owned());
+        let mut spec = ContainerSpec::with_image("web:1");
+        assert_eq!(task_error(&spec, &denied), "No such image: web:1");
+        spec.pull_options.get_or_insert_default().registry_auth = "login".to_owned();
+        assert_eq!(
+            task_error(&spec, &denied),
+            "No such image: web:1 (denied: the token has expired)"
+        );
+    }
 
     #[tokio::test]
     async fn a_silent_registry_is_asked_once_a_second_however_many_tasks_start() {

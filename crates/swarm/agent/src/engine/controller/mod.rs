@@ -35,6 +35,7 @@ use super::Host;
 use super::container::{container_spec, is_started_by_client};
 use super::files::files;
 use super::project_files::{self, Scope};
+use super::pull;
 use super::replicated::volume_wait;
 use super::sockets;
 use crate::dependencies::Dependencies;
@@ -179,15 +180,8 @@ impl Controller for EngineController {
         );
         networks?;
         if let Err(error) = image {
-            // As in Docker, the status mentions the missing image, and the log says why it could
-            // not be pulled.
             debug!(%error, image = %spec.image, "image cannot be pulled");
-            let is_missing = error.kind() == ErrorKind::NotFound || error.is_unreachable();
-            return Err(TaskError::Fatal(if is_missing {
-                format!("No such image: {}", spec.image)
-            } else {
-                error.to_string()
-            }));
+            return Err(TaskError::Fatal(pull::task_error(spec, &error)));
         }
         log_phase("container", self.create(&task)).await?;
         self.is_created.send_replace(true);
