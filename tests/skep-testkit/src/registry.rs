@@ -1,7 +1,7 @@
 //! An image registry that every host of a lab reaches.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use anyhow::{Context, Result};
@@ -17,6 +17,7 @@ pub struct Registry {
     pub process: ChildGuard,
     /// `address:port`, as in image references.
     pub name: String,
+    access_log: PathBuf,
 }
 
 /// The credentials for registries with authentication.
@@ -53,11 +54,12 @@ impl Registry {
             root.join("data").display()
         );
         fs::write(&config, text)?;
+        let access_log = root.join(format!("{port}.log"));
         let child = inside(namespace, "docker-registry")
             .arg("serve")
             .arg(&config)
             .stdin(Stdio::null())
-            .stdout(Stdio::null())
+            .stdout(fs::File::create(&access_log)?)
             .stderr(Stdio::null())
             .spawn()
             .context(
@@ -66,6 +68,7 @@ impl Registry {
         let registry = Self {
             process: ChildGuard(child),
             name: format!("{address}:{port}"),
+            access_log,
         };
         let server = registry.name.parse()?;
         eventually("the registry answers", || {
@@ -74,27 +77,44 @@ impl Registry {
         Ok(registry)
     }
 
+    /// How many manifests were downloaded. Docker Hub counts each as a pull.
+    pub fn pulls(&self) -> Result<usize> {
+        let log = fs::read_to_string(&self.access_log)?;
+        let is_pull = |line: &&str| line.contains("\"GET /v2/") && line.contains("/manifests/");
+        Ok(log.lines().filter(is_pull).count())
+    }
+
     /// Runs `work`, with the registry suspended until `pause` has elapsed.
     ///
     /// # Panics
     /// The registry has exited.
     pub fn slowly<T>(&self, pause: std::time::Duration, work: impl FnOnce() -> T) -> T {
-        let pid = self.process.0.id().to_string();
-        let signal = |name: &str| {
-            assert!(
-                std::process::Command::new("kill")
-                    .args([name, &pid])
-                    .status()
-                    .is_ok_and(|it| it.success())
-            )
-        };
-        signal("-STOP");
+        self.signal("-STOP");
         std::thread::scope(|scope| {
             scope.spawn(|| {
                 std::thread::sleep(pause);
-                signal("-CONT");
+                self.signal("-CONT");
             });
             work()
         })
+    }
+
+    /// Runs `work` while the registry accepts connections and does not answer.
+    ///
+    /// # Panics
+    /// The registry has exited.
+    pub fn hanging<T>(&self, work: impl FnOnce() -> T) -> T {
+        self.signal("-STOP");
+        let result = work();
+        self.signal("-CONT");
+        result
+    }
+
+    fn signal(&self, name: &str) {
+        let pid = self.process.0.id().to_string();
+        let status = std::process::Command::new("kill")
+            .args([name, &pid])
+            .status();
+        assert!(status.is_ok_and(|status| status.success()));
     }
 }

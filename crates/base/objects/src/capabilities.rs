@@ -19,6 +19,8 @@ pub enum Capability {
     LocalData,
     /// Secret variables, one-off tasks, hooks and schedules.
     Operations,
+    /// Updates that wait on the leader for a slow registry.
+    PendingLookups,
     /// Releases of stacks.
     Releases,
     /// The `skep.http.*` labels that restrict access to a route.
@@ -31,12 +33,13 @@ pub enum Capability {
     Upgrade,
 }
 
-const NAMES: [(Capability, &str); 10] = [
+const NAMES: [(Capability, &str); 11] = [
     (Capability::AddedSubnets, "added-subnets"),
     (Capability::BoundPorts, "bound-ports"),
     (Capability::Compose, "compose"),
     (Capability::LocalData, "local-data"),
     (Capability::Operations, "operations"),
+    (Capability::PendingLookups, "pending-lookups"),
     (Capability::Releases, "releases"),
     (Capability::RouteProtections, "route-protections"),
     (Capability::ScheduleLimits, "schedule-limits"),
@@ -77,6 +80,7 @@ impl Capability {
             Self::BoundPorts
             | Self::Compose
             | Self::LocalData
+            | Self::PendingLookups
             | Self::Releases
             | Self::ScheduleLimits
             | Self::SyncVolumes => false,

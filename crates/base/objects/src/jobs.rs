@@ -20,6 +20,8 @@ pub const SCHEDULED_MESSAGE: &str = "scheduled";
 pub const HOOK_FAILED_MESSAGE: &str = "update not applied, because";
 /// The prefix of the message of an update whose image cannot be resolved.
 pub const UNRESOLVED_MESSAGE: &str = "update not applied, because image";
+/// The prefix of the message while a creation or an update waits for the lookup of its image.
+pub const LOOKUP_MESSAGE: &str = "waiting for the registry of image";
 
 /// The meaning of an update status's message. SwarmKit and the Engine API have no field for it. The texts are stored
 /// and read by other releases, so they must not change.
@@ -27,6 +29,7 @@ pub const UNRESOLVED_MESSAGE: &str = "update not applied, because image";
 pub enum UpdateKind {
     HookRunning,
     HookFailed,
+    ImageLookup,
     UnresolvedImage,
     ScheduledRestart,
     ScheduledJob,
@@ -40,6 +43,7 @@ impl UpdateKind {
             RESTART_MESSAGE => Self::ScheduledRestart,
             _ if message.starts_with(SCHEDULED_MESSAGE) => Self::ScheduledJob,
             _ if message.starts_with(HOOK_MESSAGE) => Self::HookRunning,
+            _ if message.starts_with(LOOKUP_MESSAGE) => Self::ImageLookup,
             _ if message.starts_with(UNRESOLVED_MESSAGE) => Self::UnresolvedImage,
             _ if message.starts_with(HOOK_FAILED_MESSAGE) => Self::HookFailed,
             _ => Self::Ordinary,
@@ -187,6 +191,7 @@ mod tests {
             ("pre-deploy hook runs as db-1", HookRunning),
             ("update not applied, because it was refused", HookFailed),
             ("update not applied, because image db", UnresolvedImage),
+            ("waiting for the registry of image db", ImageLookup),
             ("restart by schedule in progress", ScheduledRestart),
             ("scheduled: the next run is at 1", ScheduledJob),
             ("update in progress", Ordinary),

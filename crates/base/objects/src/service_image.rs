@@ -1,6 +1,8 @@
 //! The image of a service: the name that clients read back, and the digest that its tasks run.
 
-use crate::swarmkit::{ContainerSpec, ImageResolution, ServiceSpec, TaskSpec, task_spec::Runtime};
+use crate::swarmkit::{
+    ContainerSpec, ImageRequest, ImageResolution, ServiceSpec, TaskSpec, task_spec::Runtime,
+};
 
 /// The header by which a client that creates or updates a service says where its image's digest is from: `true` for its
 /// own lookup, also one that failed, and `false` for the user.
@@ -26,6 +28,15 @@ const SHORT_ID_LENGTH: usize = 12;
 pub fn is_image_id(image: &str) -> bool {
     let digits = image.strip_prefix("sha256:").unwrap_or(image);
     digits.len() >= SHORT_ID_LENGTH && digits.bytes().all(|it| it.is_ascii_hexdigit())
+}
+
+/// The warning for an image whose digest is unknown. It begins like Docker's, which scripts look for.
+#[must_use]
+pub fn unpinned_warning(image: &str) -> String {
+    format!(
+        "image {image} could not be accessed on a registry to record\nits digest. Until a deployment \
+         resolves the name, nodes may run different images for it.\n"
+    )
 }
 
 impl ContainerSpec {
@@ -54,6 +65,24 @@ impl ServiceSpec {
     #[must_use]
     pub fn container_spec(&self) -> Option<&ContainerSpec> {
         self.task.as_ref()?.container_spec()
+    }
+
+    pub fn container_spec_mut(&mut self) -> Option<&mut ContainerSpec> {
+        self.task.as_mut()?.container_spec_mut()
+    }
+
+    /// The client's request, if the image still has to be looked up.
+    #[must_use]
+    pub fn pending_lookup(&self) -> Option<ImageRequest> {
+        self.container_spec()?.image_resolution.as_ref()?.pending
+    }
+
+    /// Whether no node can resolve the image. The leader does not apply such an update.
+    #[must_use]
+    pub fn has_unresolved_image(&self) -> bool {
+        self.container_spec()
+            .and_then(|container| container.image_resolution.as_ref())
+            .is_some_and(|resolution| resolution.has_failed)
     }
 }
 

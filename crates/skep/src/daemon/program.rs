@@ -39,6 +39,11 @@ impl Program for OwnProgram {
         client.ok_or_else(|| CliError::new("the daemon is starting"))
     }
 
+    fn daemon(&self) -> Result<Arc<Daemon>> {
+        let daemon = self.api().map(|api| api.daemon.clone());
+        daemon.ok_or_else(|| ApiError::unavailable("the daemon is starting"))
+    }
+
     fn settings(&self) -> Settings {
         let config = self.facts.config();
         Settings {

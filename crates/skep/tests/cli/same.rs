@@ -4,13 +4,25 @@ use serde_json::Value;
 
 /// Ages grow with time; a stack's objects come in any order, since Docker keeps them in maps.
 pub fn text(text: &str, line: &str) -> String {
-    let aged = ages(text);
+    let aged = ages(&without_digest_advice(text));
     if !line.starts_with("stack") || line.starts_with("stack config") {
         return aged;
     }
     let mut lines: Vec<&str> = aged.lines().collect();
     lines.sort_unstable();
     lines.join("\n")
+}
+
+/// After its first sentence, skep words the warning about an unknown digest itself. It ends with an empty line.
+fn without_digest_advice(text: &str) -> String {
+    const SENTENCE_END: &str = "\nits digest.";
+    let mut parts = text.split(SENTENCE_END);
+    let mut kept = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        kept += SENTENCE_END;
+        kept += part.find("\n\n").map_or(part, |end| &part[end..]);
+    }
+    kept
 }
 
 /// `6 years ago` as `N years ago`.

@@ -7,9 +7,9 @@ use skep_testkit::{Cluster, Host, Registry, eventually};
 
 use crate::stack::image_names::{CREATE, build, run, runs, service};
 
-/// Runs `service update`, and checks whether the digest changes and whether that is printed.
+/// Runs `service update`, and checks whether the digest changes and whether that is printed. Returns what it printed.
 #[track_caller]
-fn update(host: &Host, name: &str, flags: &str, changes: bool) {
+fn update(host: &Host, name: &str, flags: &str, changes: bool) -> String {
     let image = || {
         let read = service(host, name);
         ["/ImageDigest", "/Spec/TaskTemplate/ContainerSpec/Image"]
@@ -23,6 +23,7 @@ fn update(host: &Host, name: &str, flags: &str, changes: bool) {
     );
     assert_eq!(image() != before, changes, "{flags}: {said}");
     assert_eq!(said.contains(IMAGE_CHANGES), changes, "{flags}: {said}");
+    said
 }
 
 #[test]
@@ -46,12 +47,21 @@ fn an_image_changes_only_on_request() {
     publish(2);
     update(host, "db", "--limit-memory 64m", false);
     update(host, "db", "--force --no-resolve-image", false);
-    update(host, "db", "--force", true);
+    skep("swarm update --keep-digests true");
+    update(host, "db", "--force", false);
+    skep("swarm update --keep-digests false");
+    let said = update(host, "db", "--force", true);
+    assert!(said.contains("--keep-digests"), "{said}");
     update(host, "app", "--env-add A=1", true);
     update(host, "app", "--rollback", true);
     update(host, "app", "--env-add A=2", false);
     update(host, "app", "--force", false);
     update(host, "app", &format!("--image {app}"), true);
+    update(host, "app", "--rollback", true);
+    run(Host::docker, host, &format!("tag {app} {app}-again"));
+    run(Host::docker, host, &format!("rmi -f {app}"));
+    run(Host::docker, host, &format!("tag {app}-again {app}"));
+    update(host, "app", "--force", true);
 
     skep(&format!(
         "service update -d --label-add skep.pre-deploy=false --image {app} hooked"

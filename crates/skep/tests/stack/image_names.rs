@@ -178,7 +178,9 @@ fn a_registry_wins_however_slow_and_its_outage_stops_no_task() {
             &format!("service update -d --force {name}"),
         )
     };
-    let said = registry.slowly(Duration::from_secs(4), || force("bare"));
+    registry.slowly(Duration::from_secs(4), || force("bare"));
+    runs(&cluster, "bare", &[2]);
+    let said = force("bare");
     assert!(said.contains("not from the build on this node"), "{said}");
     assert_eq!(image_of(first, "bare"), name);
     for (service, version) in [("docker", 2), ("skep", 2), ("pinned", 1)] {

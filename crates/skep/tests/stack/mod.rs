@@ -9,6 +9,7 @@ mod image_gc;
 mod image_names;
 mod ports_and_names;
 mod redeploy;
+mod registry_faults;
 mod unresolved_images;
 
 use std::path::PathBuf;

@@ -44,8 +44,20 @@ fn an_update_to_a_name_that_no_node_resolves_stops_no_task() {
     build(first, "db:2", 2);
     docker("service update -d --image db:2 db");
     let before = runs(&cluster, "db", &[2]);
-    let said = run(Host::skep, first, "service update -d --image db:9 db");
-    assert!(!said.contains("Each node"), "{said}");
+    for client in [Host::docker, Host::skep] {
+        // Its registry refuses connections, so the result is known at once.
+        let update = [
+            "service",
+            "update",
+            "-d",
+            "--image",
+            "127.0.0.1:1/db:9",
+            "db",
+        ];
+        let said = client(first, &update).refused();
+        assert!(said.contains("service db was not updated"), "{said}");
+        assert!(!said.contains("could not be accessed"), "{said}");
+    }
     docker("service rollback -d db");
     assert_eq!(runs(&cluster, "db", &[2]), before);
     an_id_is_applied_once_the_node_has_it(&cluster);
@@ -79,12 +91,10 @@ fn an_id_is_applied_once_the_node_has_it(cluster: &Cluster) {
         let id = cluster.hosts[builder]
             .docker(&["images", "-q", "--no-trunc", "other"])
             .ok();
-        let said = run(
-            Host::skep,
-            client,
-            &format!("service update -d --image {} db", id.trim()),
-        );
-        assert!(!said.contains("Each node"), "{said}");
+        let output = client.skep(&["service", "update", "-d", "--image", id.trim(), "db"]);
+        assert_eq!(output.code == 0, version == running, "{output:?}");
+        let said = output.stderr;
+        assert!(!said.contains("could not be accessed"), "{said}");
         assert_eq!(
             said.contains("has no image with this ID"),
             version != running,
@@ -96,7 +106,9 @@ fn an_id_is_applied_once_the_node_has_it(cluster: &Cluster) {
         "service update -d --constraint-rm node.hostname=={} db",
         cluster.hosts[3].name
     );
-    let said = run(Host::docker, client, &anywhere);
+    let said = client
+        .docker(&Vec::from_iter(anywhere.split(' ')))
+        .refused();
     assert!(said.contains("has no image with this ID"), "{said}");
 }
 

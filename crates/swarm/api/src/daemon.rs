@@ -27,6 +27,9 @@ pub trait Program: Debug + Send + Sync {
     /// A client of this process's own API. An error while the daemon starts.
     fn client(&self) -> Result<Client, CliError>;
 
+    /// For leader services, which are registered before it exists. An error while the daemon starts.
+    fn daemon(&self) -> Result<Arc<Daemon>>;
+
     /// The current values, which a reload may change.
     fn settings(&self) -> Settings;
 
@@ -83,13 +86,10 @@ impl Daemon {
         self.engine.images()
     }
 
-    /// Credentials to read an image with: the client's, or else those that the swarm has for its registry.
+    /// Credentials to read an image with: the given ones, and then those that the swarm has for its registry.
     pub fn pull_auth(&self, given: RegistryAuth, image: &str) -> RegistryAuth {
-        if !given.is_empty() {
-            return given;
-        }
-        let known = self.swarm.registry_credentials(image);
-        known.map_or(given, |it| RegistryAuth::decode(&it).unwrap_or_default())
+        let stored = self.swarm.registry_credentials(image).unwrap_or_default();
+        given.followed_by(&RegistryAuth::decode(&stored).unwrap_or_default())
     }
 
     /// For state that needs the engine, which a feature lacks at its registration.

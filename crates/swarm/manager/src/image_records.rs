@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 use skep_objects::swarmkit::{ContainerSpec, Service, ServiceSpec};
+use skep_objects::timestamp::unix_nanos;
 use skep_store::records::{Json, Record};
 use skep_store::{Tx, TxError};
 
@@ -15,6 +16,9 @@ const MAX_HELD_BACK: usize = 16;
 pub struct HeldBackImages {
     /// The oldest first.
     pub digests: Vec<String>,
+    /// When the last one was held back. Earlier releases have not stored it.
+    #[serde(default)]
+    pub unix_nanos: Option<i64>,
 }
 
 /// Images whose last copy is protected, like that of a service's previous spec.
@@ -67,6 +71,7 @@ pub fn hold_back_image(tx: &mut Tx, spec: &ServiceSpec) -> Result<(), TxError> {
     };
     let mut held = held.unwrap_or_default();
     held.add(digest);
+    held.unix_nanos = unix_nanos(&tx.now()).try_into().ok();
     held.put_as(tx, &name)
 }
 

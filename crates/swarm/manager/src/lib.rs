@@ -30,6 +30,7 @@ mod node_change;
 mod orchestrator;
 mod oversized;
 mod pass;
+mod pending_lookup;
 mod plugin_records;
 mod pre_deploy;
 mod probes;
@@ -88,8 +89,10 @@ pub mod support {
         Mode, availability, is_dirty, is_down, meets_constraints,
     };
     pub use crate::orchestrator::slot::{SlotKey, is_live, is_over};
+    pub use crate::pending_lookup::PendingLookup;
     pub use crate::pre_deploy::{HookStatus, PreDeploy};
     pub use crate::scheduler::feasibility::Feasibility;
+    pub use crate::scheduler::filter::has_platform;
     pub use crate::versions::{make_newest, newest_config, newest_secret, newest_secret_of};
 }
 

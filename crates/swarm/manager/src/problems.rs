@@ -17,6 +17,7 @@ use crate::engines::Engines;
 use crate::image_records::{HeldBackImages, KeptImages};
 use crate::orchestrator::Hold;
 use crate::orchestrator::rebalance::RebalanceRequest;
+use crate::pending_lookup::PendingLookup;
 use crate::plugin_records::{Grant, Lease};
 use crate::service::LeaderServices;
 
@@ -53,6 +54,7 @@ impl LeaderServices {
         let mut found = problems(&nodes, &services, &tasks, now());
         found.extend(self.iter().flat_map(|service| service.problems(view)));
         found.extend(address_problems::of(view, SystemTime::now()));
+        found.extend(PendingLookup::problems(view));
         found.extend(of_leader);
         found.sort_by_key(|problem| problem.level);
         found
@@ -79,6 +81,7 @@ impl LeaderServices {
             Hold::unreadable(view),
             HeldBackImages::unreadable(view),
             KeptImages::unreadable(view),
+            PendingLookup::unreadable(view),
             RebalanceRequest::unreadable(view),
             crate::volumes::restored::RestoredNodes::unreadable(view),
         ];

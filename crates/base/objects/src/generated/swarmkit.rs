@@ -2193,6 +2193,31 @@ pub struct ImageResolution {
     /// In an update: no node can resolve the name. The leader does not store the spec, and shows the update as paused.
     #[prost(bool, tag = "5")]
     pub has_failed: bool,
+    /// The registry is slow. The leader keeps the spec aside, and repeats the lookup with this request.
+    #[prost(message, optional, tag = "6")]
+    pub pending: ::core::option::Option<ImageRequest>,
+}
+/// skep's own: what a client's request says about its image, apart from the spec.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ImageRequest {
+    /// The service keeps its image and digest.
+    #[prost(bool, tag = "1")]
+    pub keeps_image: bool,
+    /// A forced update keeps a registry's digest.
+    #[prost(bool, tag = "2")]
+    pub never_resolves: bool,
+    /// The name means the image that the manager has just built.
+    #[prost(bool, tag = "3")]
+    pub is_for_build: bool,
+    /// The client leaves the lookup to the daemon, and reads the digest back.
+    #[prost(bool, tag = "4")]
+    pub is_old_client: bool,
+    /// The client has looked the image up for this request.
+    #[prost(bool, tag = "5")]
+    pub is_looked_up: bool,
+    /// In that lookup, the image had no digest.
+    #[prost(bool, tag = "6")]
+    pub is_by_name: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct EndpointSpec {

@@ -52,6 +52,10 @@ table! {
         PORTS_LABEL = "skep.ports", [ServiceContainer], ports, "", "ports",
             "Ports on one address of the task's node, such as `127.0.0.1:8080:80` or `[::1]:53:53/udp`; several with commas";
     }
+    "Images", "images.md#which-image-a-service-runs" {
+        KEEP_DIGESTS_LABEL = "skep.keep-digests", [Swarm], boolean, "keep-digests", "",
+            "`true` uses the digest that a client sends, as Docker does, so `service update --force` keeps a registry's image";
+    }
     "Placement", "services.md" {
         STRATEGY_LABEL = "skep.placement.strategy", [Service, Swarm], strategy, "placement-strategy", "",
             "`spread`, `binpack` or `random`. The swarm's is the default for all services";

@@ -39,9 +39,7 @@ impl Images {
         let source = Source::new(self, &pinned, auth).await;
         let top = self.top_document(&source, &pinned).await?;
         let platforms = match parse(&top)? {
-            ParsedManifest::Index(index) => platforms_of(&index)
-                .filter(|it| it.1 != "unknown")
-                .collect(),
+            ParsedManifest::Index(index) => platforms_of(&index).collect(),
             ParsedManifest::Manifest(manifest) => {
                 let digest = manifest.config().digest().to_string();
                 let config = self.config_of_manifest(&source, &top, &digest).await?;

@@ -86,7 +86,7 @@ async fn spread(
 ) -> Option<Degradation> {
     let mut failure = None;
     for other in others(node) {
-        match pull(&client.another(), &other, &copy.image).await {
+        match pull(&client.another(), &other, &copy.image, "").await {
             Ok(()) => {
                 let (image, service) = (&copy.image, &copy.service);
                 tracing::info!(
@@ -128,7 +128,13 @@ fn others(node: &SwarmNode) -> Vec<String> {
     others.map(|other| other.id.clone()).collect()
 }
 
-async fn pull(client: &Client, node: &str, image: &str) -> Result<(), CliError> {
+/// Has a node pull an image for tasks. `auth` is the header `X-Registry-Auth`.
+pub(crate) async fn pull(
+    client: &Client,
+    node: &str,
+    image: &str,
+    auth: &str,
+) -> Result<(), CliError> {
     let reference = Reference::parse(image).map_err(|error| CliError::new(error.to_string()))?;
     let name = reference.familiar_name();
     let tag = reference.digest().or(reference.tag()).unwrap_or("latest");
@@ -138,7 +144,8 @@ async fn pull(client: &Client, node: &str, image: &str) -> Result<(), CliError> 
         ("forTasks", "1"),
     ];
     let path = format!("/nodes/{node}/engine{}", url("/images/create", &query));
-    let bytes = client.stream(Method::POST, &path, &[], None).await?;
+    let headers = [("x-registry-auth", auth)];
+    let bytes = client.stream(Method::POST, &path, &headers, None).await?;
     let mut lines = json_lines(bytes);
     while let Some(line) = lines.next().await {
         if let Some(error) = line?["error"].as_str() {

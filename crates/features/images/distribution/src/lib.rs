@@ -1,6 +1,6 @@
 //! Keeps images available when a manager is lost. It runs on every manager.
 //!
-//! - [`ImagesFeature`]: resolves the images of services.
+//! - [`ImagesFeature`]: resolves the images of services, and has the leader copy pulled ones to a second node.
 //! - [`RegistryEndpoint`]: answers the clients of the swarm's registry.
 //! - [`SwarmTags`]: the tags of the swarm's registry, in the store.
 //! - [`RegistryReplicas`]: replicates what was pushed to this manager.
@@ -13,6 +13,7 @@ mod deletions;
 mod endpoint;
 mod entries;
 mod partial_replicas;
+mod pulled_images;
 mod registry_replicas;
 mod retries;
 mod tags;

@@ -7,19 +7,31 @@ use skep_rpc::skep_v1::images_server::ImagesServer as ImagesGrpc;
 use skep_store::records::{Record as _, UnreadableRecord};
 use skep_store::{Store, View};
 use skep_supervisor::{ServiceError, StatusHandle};
+use tokio::time::Instant;
 use tonic::service::RoutesBuilder;
 
 use crate::server::ImagesServer;
 use crate::tags::Tag;
-use crate::{ImageParts, lost_tags};
+use crate::{ImageParts, lost_tags, part_of};
 
 /// Knows which nodes have which layers.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct ImagesLeader(LeaderPart<ImageParts>);
 
 impl Default for ImagesLeader {
     fn default() -> Self {
         Self(LeaderPart::new("list of the nodes' images"))
+    }
+}
+
+impl ImagesLeader {
+    /// Whether `node` is the only one that has the image with this digest. False while that is unknown.
+    pub async fn is_only_copy(&self, node: &str, digest: &str) -> bool {
+        let (Ok(parts), Some(part)) = (self.0.get(), part_of(digest)) else {
+            return false;
+        };
+        parts.heard_all().await;
+        !parts.holders().has_other(node, &[part], Instant::now())
     }
 }
 

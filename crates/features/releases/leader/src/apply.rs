@@ -1,7 +1,9 @@
 //! The changes that a release makes to one service. The check and the rollout both use them.
 
 use skep_manager::LeaderServices;
-use skep_manager::support::{ControlError, Hold, keep_grown_sizes, remove_service, with_features};
+use skep_manager::support::{
+    ControlError, Hold, PendingLookup, keep_grown_sizes, remove_service, with_features,
+};
 use skep_objects::AUTOSCALE_MAX_LABEL;
 use skep_objects::swarmkit::update_status::UpdateState;
 use skep_objects::swarmkit::{
@@ -102,7 +104,8 @@ impl Applier<'_> {
             .and_then(|it| it.spec.clone())
             .unwrap_or_default();
         // An unchanged service keeps its previous spec, which `service rollback` restores.
-        if new != old || is_paused(stored) || specs::runs_on_update(&new) {
+        let is_unsettled = is_paused(stored) || PendingLookup::of(self.tx, &stored.id)?.is_some();
+        if new != old || is_unsettled || specs::runs_on_update(&new) {
             with_features::update_now(self.tx, self.features, request)?;
         }
         let release = &mut self.progress.release;

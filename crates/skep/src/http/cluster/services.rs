@@ -145,14 +145,20 @@ async fn update(mut call: Call, id: &str) -> Result<Response> {
     let manager = call.api.manager()?;
     let current = lookup::service(&manager, id).await?;
     let service_id = current.id.clone();
-    let ServiceChange { spec, warnings, .. } = admit(call, kind, body, Some(current)).await?;
+    let change = admit(call, kind, body, Some(current)).await?;
+    let refusal = change.refusal();
+    let ServiceChange { spec, warnings, .. } = change;
     let request = proto::UpdateServiceRequest {
         service_id,
         service_version: Some(proto::Version { index }),
         spec: Some(spec),
         rollback: rollback.into(),
     };
+    // The leader records a refused update too, so that `update || rollback` does not undo the one before.
     ask!(manager, update_service, request)?;
+    if let Some(refusal) = refusal {
+        return Err(refusal);
+    }
     call::ok(&api::ServiceUpdateResponse {
         warnings: Some(warnings).filter(|warnings| !warnings.is_empty()),
     })

@@ -71,12 +71,10 @@ pub(crate) fn unpinned(image: &str) -> Option<String> {
     if skep_objects::service_image::is_image_id(image) {
         return None;
     }
-    Some(format!(
-        "image {image} could not be accessed on a registry to record\nits digest. Each node will access {image} independently,\npossibly leading to different nodes running different\nversions of the image.\n"
-    ))
+    Some(skep_objects::service_image::unpinned_warning(image))
 }
 
-/// The warnings for an update. The client's own, that each node will resolve the image, holds only if it is applied.
+/// The warnings for an update. The client's own, that the digest is unknown, holds only if it is applied.
 pub(crate) fn warnings(answer: &Value, unpinned: Option<String>) -> Vec<String> {
     let own = unpinned.filter(|_| is_applied(answer));
     own.into_iter()

@@ -61,10 +61,11 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
         warning,
     )
     .await?;
-    println!("{name}");
-    if !is_applied(&answer) && !matches.flag("detach") {
+    // A daemon of an earlier release only warns.
+    if !is_applied(&answer) {
         return Err(not_updated(name));
     }
+    println!("{name}");
     finish(
         context,
         matches,

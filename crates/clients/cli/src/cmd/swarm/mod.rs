@@ -41,6 +41,7 @@ const SPEC_FLAGS: &str = "
 --http-page string
 --http-proxy-protocol string
 --http-trust string
+--keep-digests string
 --lost-after string
 --max-snapshots uint
 --placement-strategy string

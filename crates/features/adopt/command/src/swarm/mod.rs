@@ -9,6 +9,7 @@
 //! ```
 
 mod docker_state;
+mod keep_digests;
 mod kernel;
 mod node_files;
 mod survey;
@@ -181,6 +182,9 @@ impl Part for Swarm {
         let mut findings = self.reach_swarm(skep, "skep")?;
         if findings.is_empty() {
             findings = self.reactivate(skep, "skep");
+            if matches!(managed_node(skep), Ok(Some(_))) {
+                findings.extend(keep_digests::turn_on(skep));
+            }
         }
         Ok(findings)
     }

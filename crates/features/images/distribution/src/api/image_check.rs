@@ -4,6 +4,7 @@ use skep_api::{ApiError, Call, Response, Result, call, lookup};
 use skep_objects::api::service::ServiceUpdateResponse;
 use skep_objects::swarmkit::container_spec::PullOptions;
 
+use super::lookup::{Lookup, image_request, without_pending};
 use super::{pin, unresolved};
 
 pub async fn check(call: &Call, id: &str) -> Result<Response> {
@@ -21,8 +22,12 @@ pub async fn check(call: &Call, id: &str) -> Result<Response> {
             container.pull_options = Some(PullOptions { registry_auth });
         }
     }
-    let mut warnings = pin::preview(call, &mut spec, &current).await;
-    warnings.extend(unresolved::keep_current_image(call, &mut spec, &current).await);
+    let lookup = Lookup::new(&call.api, image_request(call, &spec));
+    let mut warnings = Vec::new();
+    if let Some(current) = without_pending(&current) {
+        warnings = pin::preview(&lookup, &mut spec, &current).await;
+        warnings.extend(unresolved::keep_current_image(&lookup, &mut spec, &current).await);
+    }
     call::ok(&ServiceUpdateResponse {
         warnings: Some(warnings),
     })

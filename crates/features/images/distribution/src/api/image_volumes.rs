@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use skep_api::{ApiError, Call, Result};
+use skep_api::{ApiError, Result};
 use skep_image::ImageError;
 use skep_objects::ErrorKind;
 use skep_objects::labels::STACK;
@@ -18,13 +18,14 @@ use skep_objects::{
     AUTOSCALE_MAX_LABEL, COMPOSE_LABEL, IMAGE_VOLUME_LABEL, LOST_AFTER_LABEL, go_bool,
 };
 
+use super::lookup::Lookup;
 use super::pin::credentials;
 
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Call it after [`super::pin::pin`]. Returns a warning for the client.
 pub async fn add(
-    call: &Call,
+    lookup: &Lookup<'_>,
     spec: &mut ServiceSpec,
     current: Option<&ServiceSpec>,
 ) -> Result<Option<String>> {
@@ -54,7 +55,7 @@ pub async fn add(
     {
         return Ok(None);
     }
-    let paths = match declared_paths(call, new).await {
+    let paths = match declared_paths(lookup, new).await {
         Ok(paths) => paths,
         Err(error) => return unreadable(&service.name, new, old, &error).map(Some),
     };
@@ -128,12 +129,13 @@ fn is_from_image(mount: &Mount) -> bool {
 }
 
 async fn declared_paths(
-    call: &Call,
+    lookup: &Lookup<'_>,
     container: &ContainerSpec,
 ) -> Result<BTreeSet<PathBuf>, ImageError> {
-    let (images, auth) = (call.api.images(), credentials(call, container));
-    let lookup = images.service_config(&container.image, &auth);
-    let image = tokio::time::timeout(LOOKUP_TIMEOUT, lookup)
+    let auth = credentials(lookup.api, container);
+    let request = lookup.api.images().service_config(&container.image, &auth);
+    let image = lookup
+        .wait_for_registry(tokio::time::timeout(LOOKUP_TIMEOUT, request))
         .await
         .map_err(|_| ImageError::Unreachable("the registry did not answer in time".to_owned()))??;
     let config = image.config.unwrap_or_default();

@@ -1,11 +1,13 @@
 //! Which digest an implicit update may give a service. Such an update sends back the image that the client has read.
 
-use skep_api::{Call, Result};
+use skep_api::{Daemon, Result};
 use skep_manager::RecordClient;
 use skep_manager::support::HeldBackImages;
 use skep_objects::jobs::CRONJOB_ENABLE;
 use skep_objects::swarmkit::{ContainerSpec, ServiceSpec, service_spec::Mode};
 use skep_objects::{SCHEDULE_LABEL, go_bool};
+
+use super::resolve::Resolved;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AllowedImage {
@@ -36,23 +38,37 @@ impl AllowedImage {
     }
 }
 
-/// Why a service must not get this digest by an implicit update.
-pub async fn held_back(call: &Call, service_id: &str, digest: &str) -> Option<String> {
-    match held_back_digests(call, service_id).await {
-        Ok(held) => held.iter().any(|it| it == digest).then(|| {
+/// Why a service must not get this image by an implicit update.
+pub async fn held_back(
+    api: &Daemon,
+    service_id: &str,
+    found: &Resolved,
+    allowed: AllowedImage,
+) -> Option<String> {
+    let digest = &found.digest;
+    match held_back_images(api, service_id).await {
+        Ok(held) => is_held_back(&held, found, allowed).then(|| {
             format!("{digest} was rolled back, held back or replaced: use `stack deploy` or `--image` to deploy it")
         }),
         Err(error) => Some(format!("{digest} may have been rolled back: {}", error.message)),
     }
 }
 
+/// A user who builds or loads an image again, and then forces an update, asks for that image.
+fn is_held_back(held: &HeldBackImages, found: &Resolved, allowed: AllowedImage) -> bool {
+    let is_tagged_again =
+        !found.is_from_registry && held.unix_nanos.is_some_and(|time| time < found.tag_nanos);
+    let is_requested = is_tagged_again && allowed == AllowedImage::Newest;
+    held.digests.contains(&found.digest) && !is_requested
+}
+
 /// Asks the leader, because this manager's store may not have the latest rollback yet.
-async fn held_back_digests(call: &Call, service_id: &str) -> Result<Vec<String>> {
-    let records = RecordClient::<HeldBackImages>::new(call.api.swarm.control()?);
+async fn held_back_images(api: &Daemon, service_id: &str) -> Result<HeldBackImages> {
+    let records = RecordClient::<HeldBackImages>::new(api.swarm.control()?);
     let held = records
         .get(&HeldBackImages::record_name(service_id))
         .await?;
-    Ok(held.unwrap_or_default().digests)
+    Ok(held.unwrap_or_default())
 }
 
 fn is_scheduled_job(spec: &ServiceSpec) -> bool {
@@ -121,6 +137,29 @@ mod tests {
         for (is_from_registry, expected) in [(true, Current), (false, NewestBuild)] {
             let (old, new) = (spec(is_from_registry, "a", 1), spec(false, "a", 2));
             assert_eq!(AllowedImage::in_update(&old, &new, false), expected);
+        }
+    }
+
+    #[test]
+    fn a_forced_update_takes_a_rolled_back_build_only_if_it_was_tagged_again() {
+        for (held_at, tag_nanos, is_from_registry, allowed, expected) in [
+            (Some(2), 1, false, Newest, true),
+            (Some(2), 3, false, Newest, false),
+            (Some(2), 3, false, NewestBuild, true),
+            (Some(2), 3, true, Newest, true),
+            (None, 3, false, Newest, true),
+        ] {
+            let held = HeldBackImages {
+                digests: vec!["sha256:1".to_owned()],
+                unix_nanos: held_at,
+            };
+            let found = Resolved {
+                digest: "sha256:1".to_owned(),
+                tag_nanos,
+                is_from_registry,
+                ..Resolved::default()
+            };
+            assert_eq!(is_held_back(&held, &found, allowed), expected, "{found:?}");
         }
     }
 

@@ -5,18 +5,18 @@
 
 use std::time::Duration;
 
-use skep_api::{ApiVersion, Call};
+use skep_api::Daemon;
 use skep_image::{GcState, ImageError, Progress, PullOptions, RegistryAuth};
+use skep_manager::support::labels_of_swarm;
 use skep_objects::reference::{Reference, is_digest, is_hex_id};
-use skep_objects::service_image::{KEEP_IMAGE, NEVER_RESOLVE, STACK_IMAGE_LABEL};
+use skep_objects::service_image::{STACK_IMAGE_LABEL, unpinned_warning};
 use skep_objects::swarmkit::{ContainerSpec, ImageResolution, Service, ServiceSpec};
+use skep_objects::{KEEP_DIGESTS_LABEL, go_bool};
 
 use super::implicit::{AllowedImage, held_back};
-use super::last_lookup;
+use super::lookup::Lookup;
 use super::resolve::{self, Resolved};
 
-/// Earlier clients leave the lookup to the daemon, and read the digest back.
-const LOOKS_UP_ITSELF: ApiVersion = ApiVersion(1, 30);
 /// How long a deployment waits for the second copy of another node's build. The tasks get it in any case.
 const COPY_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -34,22 +34,42 @@ struct Wanted {
 }
 
 /// Sets the image of a spec that is about to be stored. Returns the warnings for the client.
-pub async fn pin(call: &Call, spec: &mut ServiceSpec, current: Option<&Service>) -> Vec<String> {
+pub async fn pin(
+    lookup: &Lookup<'_>,
+    spec: &mut ServiceSpec,
+    current: Option<&Service>,
+) -> Vec<String> {
     let old = current.and_then(|it| it.spec.as_ref());
-    let may_resolve = call.header(NEVER_RESOLVE.0) != NEVER_RESOLVE.1;
+    let sent_digest = spec.container_spec().and_then(ContainerSpec::image_digest);
+    let uses_sent_digest = sent_digest.is_some() && keeps_digests(lookup.api);
+    let may_resolve = !lookup.request.never_resolves && !uses_sent_digest;
     let allowed = old.map_or(AllowedImage::Any, |it| {
         AllowedImage::in_update(it, spec, may_resolve)
     });
-    set_image(call, spec, current, allowed, true).await
+    set_image(lookup, spec, current, allowed, true).await
 }
 
-/// The same for the dry run of a deployment, which copies no image.
-pub async fn preview(call: &Call, spec: &mut ServiceSpec, current: &Service) -> Vec<String> {
-    set_image(call, spec, Some(current), AllowedImage::Any, false).await
+/// The swarm's setting for Docker's behaviour.
+fn keeps_digests(api: &Daemon) -> bool {
+    let Ok(view) = api.swarm.view() else {
+        return false;
+    };
+    view.the_cluster()
+        .and_then(|cluster| labels_of_swarm(cluster)?.get(KEEP_DIGESTS_LABEL))
+        .is_some_and(|value| go_bool::parse(value) == Some(true))
+}
+
+/// Like [`pin`], for the dry run of a deployment, which copies no image.
+pub async fn preview(
+    lookup: &Lookup<'_>,
+    spec: &mut ServiceSpec,
+    current: &Service,
+) -> Vec<String> {
+    set_image(lookup, spec, Some(current), AllowedImage::Any, false).await
 }
 
 async fn set_image(
-    call: &Call,
+    lookup: &Lookup<'_>,
     spec: &mut ServiceSpec,
     current: Option<&Service>,
     allowed: AllowedImage,
@@ -67,22 +87,22 @@ async fn set_image(
     let Some(new) = task.container_spec_mut() else {
         return Vec::new();
     };
-    let Some(wanted) = wanted(call, new, old, allowed, in_stack_file) else {
+    let Some(wanted) = wanted(lookup, new, old, allowed, in_stack_file) else {
         return Vec::new();
     };
-    let auth = credentials(call, new);
-    if !call.api.swarm.hands_images_on() {
-        return as_dockerd(call, new, &wanted, &auth).await;
+    let auth = credentials(lookup.api, new);
+    if !lookup.api.swarm.hands_images_on() {
+        return as_dockerd(lookup, new, &wanted, &auth).await;
     }
     let old = old.filter(|it| has_digest_for(it, &wanted.name));
-    if wanted.has_failed && old.is_none() && !resolve::is_in_swarm(&call.api, &wanted.name).await {
+    if wanted.has_failed && old.is_none() && !resolve::is_in_swarm(lookup.api, &wanted.name).await {
         // The client has given up on the registry, and no older image can run by mistake.
         return Vec::new();
     }
-    let found = look_up(call, &wanted, &auth).await;
-    let found = match found.map_or_else(|it| unresolved(call, &wanted.name, old, &it), Some) {
+    let found = look_up(lookup, &wanted, &auth).await;
+    let found = match found.map_or_else(|it| unresolved(lookup, &wanted.name, old, &it), Some) {
         Some(found) => found,
-        None if call.version < LOOKS_UP_ITSELF => return vec![warning(&new.image)],
+        None if lookup.request.is_old_client => return vec![unpinned_warning(&new.image)],
         None => return Vec::new(),
     };
     if let (Some(service), Some(old)) = (current, old)
@@ -93,7 +113,7 @@ async fn set_image(
             keep(new, old);
             return Vec::new();
         }
-        if let Some(why) = held_back(call, &service.id, &found.digest).await {
+        if let Some(why) = held_back(lookup.api, &service.id, &found, wanted.allowed).await {
             keep(new, old);
             return vec![format!("the service keeps {}, because {why}", old.image)];
         }
@@ -111,9 +131,9 @@ async fn set_image(
     }
     let same = old.filter(|it| it.image_digest() == Some(&found.digest));
     if copies && found.is_built_elsewhere && same.is_none() {
-        warnings.extend(copy_here(call, &wanted.name, &found.digest).await);
+        warnings.extend(copy_here(lookup, &wanted.name, &found.digest).await);
     }
-    store(call, new, wanted, &found, same);
+    store(lookup, new, wanted, &found, same);
     // Clients take the platforms from their lookup, so they are missing if it has failed.
     let platforms = same
         .and(old_task)
@@ -128,15 +148,15 @@ async fn set_image(
 }
 
 async fn look_up(
-    call: &Call,
+    lookup: &Lookup<'_>,
     wanted: &Wanted,
     auth: &RegistryAuth,
 ) -> Result<Resolved, ImageError> {
-    if resolve::is_for_build(call) {
-        return resolve::built(&call.api, &wanted.name, wanted.looked_up.as_deref()).await;
+    if lookup.request.is_for_build {
+        return resolve::built(lookup.api, &wanted.name, wanted.looked_up.as_deref()).await;
     }
-    let is_required = call.version < LOOKS_UP_ITSELF;
-    let found = resolve::resolve(&call.api, &wanted.name, auth, is_required).await;
+    let is_required = lookup.request.is_old_client;
+    let found = resolve::resolve(lookup, &wanted.name, auth, is_required).await;
     match (found, &wanted.looked_up) {
         (found, None) => found,
         (Ok(found), Some(digest)) if found.digest == *digest || found.is_confirmed => Ok(found),
@@ -157,13 +177,13 @@ fn keep(new: &mut ContainerSpec, old: &ContainerSpec) -> String {
 
 /// The name to resolve. If there is none, `new` is ready to be stored.
 fn wanted(
-    call: &Call,
+    lookup: &Lookup<'_>,
     new: &mut ContainerSpec,
     old: Option<&ContainerSpec>,
     allowed: AllowedImage,
     in_stack_file: Option<&String>,
 ) -> Option<Wanted> {
-    if let Some(old) = old.filter(|_| call.header(KEEP_IMAGE.0) == KEEP_IMAGE.1) {
+    if let Some(old) = old.filter(|_| lookup.request.keeps_image) {
         keep(new, old);
         return None;
     }
@@ -173,7 +193,7 @@ fn wanted(
     let sent = Reference::parse(&new.image).ok()?.or_latest();
     let has_digest = sent.digest().is_some();
     let is_from_file = has_digest && in_stack_file == Some(&new.image);
-    let by_name = last_lookup::was_by_name(call, &sent).or(is_from_file.then_some(false));
+    let by_name = lookup.was_by_name().or(is_from_file.then_some(false));
     // Docker's client adds `:latest` to what it has read.
     let is_read_back = |old: &&ContainerSpec| {
         Reference::parse(old.shown_image()).is_ok_and(|it| it.or_latest() == sent)
@@ -187,7 +207,7 @@ fn wanted(
             return None;
         }
         None if has_digest && by_name != Some(true) => {
-            new.image_resolution = call
+            new.image_resolution = lookup
                 .api
                 .swarm
                 .hands_images_on()
@@ -219,17 +239,16 @@ fn has_digest_for(container: &ContainerSpec, name: &Reference) -> bool {
     written.is_some_and(|it| it.is_ok_and(|it| it.or_latest() == *name))
 }
 
-pub fn credentials(call: &Call, container: &ContainerSpec) -> RegistryAuth {
-    let stored = container.pull_options.as_ref();
-    let stored = stored.and_then(|it| RegistryAuth::decode(&it.registry_auth).ok());
-    stored
-        .filter(|auth| !auth.is_empty())
-        .unwrap_or_else(|| call.api.pull_auth(call.registry_auth(), &container.image))
+/// The service's own login, and then the swarm's.
+pub fn credentials(api: &Daemon, container: &ContainerSpec) -> RegistryAuth {
+    let options = container.pull_options.as_ref();
+    let own = options.and_then(|options| RegistryAuth::decode(&options.registry_auth).ok());
+    api.pull_auth(own.unwrap_or_default(), &container.image)
 }
 
 /// What the service runs under this name, or else what another one does.
 fn unresolved(
-    call: &Call,
+    lookup: &Lookup<'_>,
     name: &Reference,
     old: Option<&ContainerSpec>,
     error: &ImageError,
@@ -245,7 +264,7 @@ fn unresolved(
         ),
         None => (
             "gets another service's",
-            resolve::newest_deployed(&call.api, name)?,
+            resolve::newest_deployed(lookup.api, name)?,
         ),
     };
     let (name, digest) = (name.familiar(), &kept.digest);
@@ -258,7 +277,7 @@ fn unresolved(
 
 /// `same` is the current spec, if it has this digest already.
 fn store(
-    call: &Call,
+    lookup: &Lookup<'_>,
     new: &mut ContainerSpec,
     wanted: Wanted,
     found: &Resolved,
@@ -274,20 +293,19 @@ fn store(
     new.image_resolution = Some(ImageResolution {
         name: wanted.written,
         // dockerd finds no digest for a local build, so its clients read back the name.
-        shows_digest: found.is_from_registry
-            && (wanted.has_digest || call.version < LOOKS_UP_ITSELF),
+        shows_digest: found.is_from_registry && (wanted.has_digest || lookup.request.is_old_client),
         is_from_registry: found.is_from_registry,
         // A node whose clock is ahead must not block later builds.
         unix_nanos: since.max(found.tag_nanos.min(resolve::now_nanos())),
-        has_failed: false,
+        ..ImageResolution::default()
     });
 }
 
 /// Returns a warning if it fails.
-async fn copy_here(call: &Call, name: &Reference, digest: &str) -> Option<String> {
+async fn copy_here(lookup: &Lookup<'_>, name: &Reference, digest: &str) -> Option<String> {
     let pull = async {
         let (images, pinned) = (
-            call.api.images(),
+            lookup.api.images(),
             Reference::parse(&format!("{name}@{digest}"))?,
         );
         if !images.is_made_here_too(&pinned).await {
@@ -311,36 +329,26 @@ async fn copy_here(call: &Call, name: &Reference, digest: &str) -> Option<String
 
 /// With dockerd nodes, a name without a digest is resolved by each node.
 async fn as_dockerd(
-    call: &Call,
+    lookup: &Lookup<'_>,
     new: &mut ContainerSpec,
     wanted: &Wanted,
     auth: &RegistryAuth,
 ) -> Vec<String> {
-    if resolve::is_for_build(call) {
+    if lookup.request.is_for_build {
         let name = &wanted.written;
         return vec![format!(
             "the swarm has dockerd nodes, so tasks may not run this build of {name}: push it, and deploy again"
         )];
     }
-    if call.version < LOOKS_UP_ITSELF && !wanted.has_digest {
-        match call
+    if lookup.request.is_old_client && !wanted.has_digest {
+        let request = lookup
             .api
             .images()
-            .digest_in_registry(&wanted.name, auth, true)
-            .await
-        {
+            .digest_in_registry(&wanted.name, auth, true);
+        match lookup.wait_for_registry(request).await {
             Ok(digest) => new.image = format!("{}@{digest}", wanted.name.familiar()),
-            Err(_) => return vec![warning(&new.image)],
+            Err(_) => return vec![unpinned_warning(&new.image)],
         }
     }
     Vec::new()
-}
-
-/// Docker's words, which its command line prints as they are.
-fn warning(image: &str) -> String {
-    format!(
-        "image {image} could not be accessed on a registry to record\nits digest. Each node will \
-         access {image} independently,\npossibly leading to different nodes running different\n\
-         versions of the image.\n"
-    )
 }

@@ -3,12 +3,13 @@
 
 use std::time::SystemTime;
 
-use skep_api::{Call, Daemon};
-use skep_image::{Distribution, ImageError, RegistryAuth, SwarmTag};
+use skep_api::Daemon;
+use skep_image::{ImageError, RegistryAuth, SwarmTag};
 use skep_objects::reference::{DEFAULT_DOMAIN, Reference};
-use skep_objects::service_image::BUILT_IMAGE;
 use skep_objects::swarmkit::{Node, NodeRole, Service};
 use skep_objects::timestamp::{timestamp, unix_nanos};
+
+use super::lookup::Lookup;
 
 #[derive(Debug, Clone, Default)]
 pub struct Resolved {
@@ -26,11 +27,12 @@ pub struct Resolved {
 /// Resolves a name with a tag. If that fails everywhere, returns the registry's error. With `is_required`, a name
 /// that the swarm does not know waits for Docker Hub even if that has never answered.
 pub async fn resolve(
-    api: &Daemon,
+    lookup: &Lookup<'_>,
     name: &Reference,
     auth: &RegistryAuth,
     is_required: bool,
 ) -> Result<Resolved, ImageError> {
+    let api = lookup.api;
     let images = api.images();
     let (tag, deployed) = (images.newest_tag(name).await, newest_deployed(api, name));
     if api.program.settings().prefer_local_images
@@ -41,7 +43,8 @@ pub async fn resolve(
     let was_from_registry = deployed.as_ref().is_some_and(|it| it.is_from_registry);
     let expects_hub = was_from_registry || tag.as_ref().is_some_and(|it| !it.info.is_built);
     let waits = expects_hub || is_required && tag.is_none() && deployed.is_none();
-    let error = match in_registry(api, name, auth, waits).await {
+    let answer = lookup.wait_for_registry(in_registry(api, name, auth, waits));
+    let error = match answer.await {
         Ok((digest, is_confirmed)) => {
             let hidden = tag.as_ref().filter(|it| it.info.is_built).map(place_of);
             let warning = |place| {
@@ -75,10 +78,6 @@ pub async fn resolve(
     Ok(found)
 }
 
-pub fn is_for_build(call: &Call) -> bool {
-    call.header(BUILT_IMAGE.0) == BUILT_IMAGE.1
-}
-
 /// What the client has built on this manager. The digest of its lookup wins, because another build may have moved the tag.
 pub async fn built(
     api: &Daemon,
@@ -96,55 +95,6 @@ pub async fn built(
         digest,
         tag_nanos: tag.map_or(0, |it| it.info.unix_nanos),
         ..Resolved::default()
-    })
-}
-
-/// The answer of `/distribution`.
-pub async fn describe(call: &Call, name: &Reference) -> Result<Distribution, ImageError> {
-    let (images, auth) = (
-        call.api.images(),
-        call.api.pull_auth(call.registry_auth(), &name.familiar()),
-    );
-    if !call.api.swarm.hands_images_on() {
-        return images.distribution(name, &auth).await;
-    }
-    let name = name.clone().or_latest();
-    // An update without credentials uses the stored ones, and its dry run must see the same.
-    let stored = auth
-        .is_empty()
-        .then(|| stored_credentials(&call.api, &name));
-    let auth = stored.flatten().unwrap_or(auth);
-    let (digest, is_in_swarm) = match name.digest() {
-        Some(digest) => (digest.to_owned(), images.resolve(&name.to_string()).is_ok()),
-        None if is_for_build(call) => (built(&call.api, &name, None).await?.digest, true),
-        None => {
-            let found = resolve(&call.api, &name, &auth, true).await?;
-            (found.digest, !found.is_confirmed)
-        }
-    };
-    match is_in_swarm {
-        true => images.describe(&name, &digest, &auth).await,
-        false => {
-            images
-                .distribution(&name.with_digest(&digest)?, &auth)
-                .await
-        }
-    }
-}
-
-/// The credentials of a service that runs this name.
-fn stored_credentials(api: &Daemon, name: &Reference) -> Option<RegistryAuth> {
-    let (view, name) = (api.swarm.view().ok()?, name.familiar());
-    view.services_by_image(&name).find_map(|service| {
-        let options = service
-            .spec
-            .as_ref()?
-            .container_spec()?
-            .pull_options
-            .as_ref()?;
-        RegistryAuth::decode(&options.registry_auth)
-            .ok()
-            .filter(|it| !it.is_empty())
     })
 }
 

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use http::{Request, StatusCode};
-use skep_api::{Call, tunnel};
-use skep_image::RegistryAuth;
+use skep_api::{Daemon, tunnel};
+use skep_manager::registries::credentials_of;
 use skep_manager::support::{availability, meets_constraints};
 use skep_objects::reference::Reference;
 use skep_objects::service_image::{NOT_APPLIED, is_image_id};
@@ -13,6 +13,9 @@ use skep_objects::swarmkit::{
     ContainerSpec, ImageResolution, Service, ServiceSpec, TaskSpec, TaskState,
     node_spec::Availability, node_status::State, service_spec::Mode,
 };
+
+use super::lookup::Lookup;
+use super::pin::credentials;
 
 /// A node may reach a registry that the managers do not.
 const ASKED_NODES: usize = 3;
@@ -22,10 +25,11 @@ const INSPECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Call it after [`super::pin::pin`]. Returns the warning for the client if the image is kept.
 pub async fn keep_current_image(
-    call: &Call,
+    lookup: &Lookup<'_>,
     spec: &mut ServiceSpec,
     current: &Service,
 ) -> Option<String> {
+    let api = lookup.api;
     let is_job = matches!(spec.mode, Some(Mode::ReplicatedJob(_) | Mode::GlobalJob(_)));
     let (old_task, task) = (current.spec.as_ref()?.task.as_ref()?, spec.task.as_mut()?);
     let (old, new) = (old_task.container_spec()?, task.container_spec()?);
@@ -34,22 +38,24 @@ pub async fn keep_current_image(
         || new
             .image_digest()
             .is_some_and(|it| Some(it) == old.image_digest());
-    if is_job || is_known || !call.api.swarm.hands_images_on() {
+    if is_job || is_known || !api.swarm.hands_images_on() {
         return None;
     }
-    let nodes = nodes_running(call, current)?;
+    let nodes = nodes_running(api, current)?;
     let (name, why) = if is_image_id(&new.image) {
         let same_id = Some(&**old_task).filter(|_| new.image == *kept);
         (
             new.image.clone(),
-            missing_id(call, &new.image, task, same_id).await?,
+            missing_id(api, &new.image, task, same_id).await?,
         )
     } else {
         let parse = |image: &str| Reference::parse(image).ok().map(Reference::or_latest);
         let name = parse(&new.image).filter(|it| Some(it) != parse(kept).as_ref())?;
         (
             name.familiar(),
-            missing_name(call, &name, new, &nodes).await?,
+            lookup
+                .wait_for_registry(missing_name(api, &name, new, &nodes))
+                .await?,
         )
     };
     task.container_spec_mut()?.image_resolution = Some(ImageResolution {
@@ -64,12 +70,12 @@ pub async fn keep_current_image(
 /// An id cannot be pulled, so each node on which a task may be placed needs the image. `same_id` is the current spec
 /// if it has this id: then only the nodes count that the new constraints add.
 async fn missing_id(
-    call: &Call,
+    api: &Daemon,
     id: &str,
     task: &TaskSpec,
     same_id: Option<&TaskSpec>,
 ) -> Option<String> {
-    let view = call.api.swarm.view().ok()?;
+    let view = api.swarm.view().ok()?;
     let mut lookups = Vec::new();
     for node in view.nodes() {
         let is_ready = node
@@ -80,7 +86,7 @@ async fn missing_id(
             meets_constraints(node, task) && !same_id.is_some_and(|it| meets_constraints(node, it));
         if is_new && is_ready && availability(node) == Availability::Active {
             let asked = tunnel::ask(
-                &call.api.swarm,
+                &api.swarm,
                 &node.id,
                 Request::get(format!("/v1.41/images/{id}/json")),
             );
@@ -108,19 +114,16 @@ async fn missing_id(
 
 /// Returns why a name cannot be resolved, if neither this manager nor the nodes can.
 async fn missing_name(
-    call: &Call,
+    api: &Daemon,
     reference: &Reference,
     new: &ContainerSpec,
     nodes: &BTreeSet<String>,
 ) -> Option<String> {
     let name = reference.familiar();
-    let auth = new.pull_options.as_ref().map(|it| it.registry_auth.clone());
-    let auth = auth
-        .or_else(|| call.api.swarm.registry_credentials(&name))
-        .unwrap_or_default();
+    let auth = credentials_of(&api.swarm.view().ok()?, new).unwrap_or_default();
     if let Some(digest) = reference.digest() {
-        let auth = RegistryAuth::decode(&auth).unwrap_or_default();
-        let lookup = call.api.images().describe(reference, digest, &auth);
+        let auth = credentials(api, new);
+        let lookup = api.images().describe(reference, digest, &auth);
         if let Ok(Ok(_)) = tokio::time::timeout(NODE_TIMEOUT, lookup).await {
             return None;
         }
@@ -128,13 +131,13 @@ async fn missing_name(
     let lookups = nodes
         .iter()
         .take(ASKED_NODES)
-        .map(|node| Box::pin(look_up(call, node, &name, &auth)));
+        .map(|node| Box::pin(look_up(api, node, &name, &auth)));
     futures::future::select_ok(lookups).await.err()
 }
 
 /// None if no task runs, so that there is nothing to protect.
-fn nodes_running(call: &Call, service: &Service) -> Option<BTreeSet<String>> {
-    let view = call.api.swarm.view().ok()?;
+fn nodes_running(api: &Daemon, service: &Service) -> Option<BTreeSet<String>> {
+    let view = api.swarm.view().ok()?;
     let tasks = view.tasks_by_service(&service.id);
     let running = tasks.filter(|it| {
         it.wants_to_run()
@@ -147,11 +150,10 @@ fn nodes_running(call: &Call, service: &Service) -> Option<BTreeSet<String>> {
     (!nodes.is_empty()).then_some(nodes)
 }
 
-async fn look_up(call: &Call, node: &str, name: &str, auth: &str) -> Result<(), String> {
+async fn look_up(api: &Daemon, node: &str, name: &str, auth: &str) -> Result<(), String> {
     let request =
         Request::get(format!("/v1.41/distribution/{name}/json")).header("x-registry-auth", auth);
-    let answer =
-        tokio::time::timeout(NODE_TIMEOUT, tunnel::ask(&call.api.swarm, node, request)).await;
+    let answer = tokio::time::timeout(NODE_TIMEOUT, tunnel::ask(&api.swarm, node, request)).await;
     match answer.map_err(|_| format!("node {node} does not answer"))?? {
         (status, _) if status.is_success() => Ok(()),
         (status, body) => Err(body["message"]

@@ -58,7 +58,7 @@ pub fn intercept(tx: &mut Tx, stored: &Service, request: &UpdateServiceRequest) 
     let is_rollback = request.rollback() == Rollback::Previous;
     // `update || rollback` must not undo the update before the one that was not applied.
     let cancels = !state.is_first && (state.pending.is_some() || state.failure.is_some());
-    if is_rollback && !cancels || !is_rollback && has_unresolved_image(spec) {
+    if is_rollback && !cancels || !is_rollback && spec.has_unresolved_image() {
         return Ok(false);
     }
     let needs_hook = !is_rollback
@@ -118,14 +118,6 @@ fn announce(tx: &mut Tx, id: &str, state: &mut HookState) -> Result<()> {
         state.min_version = tx.update_service(service)?.version();
     }
     Ok(())
-}
-
-/// The control API does not apply such an update.
-fn has_unresolved_image(spec: &ServiceSpec) -> bool {
-    let container = spec.task.as_ref().and_then(|it| it.container_spec());
-    container
-        .and_then(|it| it.image_resolution.as_ref())
-        .is_some_and(|it| it.has_failed)
 }
 
 /// Whether the specs differ in their hooks or in what their tasks run.

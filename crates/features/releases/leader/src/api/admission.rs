@@ -95,16 +95,8 @@ async fn admit(
         http::StatusCode::SERVICE_UNAVAILABLE => it,
         _ => ApiError::invalid(format!("service {name}: {it}")),
     })?;
-    if change
-        .spec
-        .container_spec()
-        .and_then(|it| it.image_resolution.as_ref())
-        .is_some_and(|it| it.has_failed)
-    {
-        return Err(ApiError::invalid(format!(
-            "service {name} was not updated: {}",
-            change.warnings.join("; ")
-        )));
+    if let Some(refusal) = change.refusal() {
+        return Err(refusal);
     }
     Ok((change, service.depends_on))
 }

@@ -81,7 +81,7 @@ async fn deploy(mut call: Call, stack: &str) -> Result<Response> {
     let request = call.json().await?;
     call.audit(format!("deployed the stack {stack}"));
     require_support(&call)?;
-    let (deployment, warnings) = admission::services(&call, ChangeKind::Apply, request).await?;
+    let (deployment, warnings) = admission::services(&call, ChangeKind::Release, request).await?;
     submit(&call, stack, Action::Deploy(deployment), warnings).await
 }
 

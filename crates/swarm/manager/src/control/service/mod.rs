@@ -83,6 +83,7 @@ pub fn remove(
         .try_for_each(|it| it.on_service_removal(tx, &service))?;
     crate::orchestrator::Hold::clear(tx, &service.id)?;
     crate::image_records::HeldBackImages::clear(tx, &service.id)?;
+    crate::pending_lookup::PendingLookup::clear(tx, &service.id)?;
     tx.remove_service(&request.service_id)?;
     Ok(RemoveServiceResponse {})
 }

@@ -4,6 +4,7 @@ mod cluster;
 mod networks;
 mod nodes;
 mod others;
+mod pending_lookups;
 mod secrets;
 mod services;
 mod tasks;

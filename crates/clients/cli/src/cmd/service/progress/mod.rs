@@ -180,7 +180,7 @@ impl ProgressView {
         }
     }
 
-    /// Returns the service once it waits for no pre-deploy hook. The leader ends a hook at its timeout.
+    /// Returns the service once it waits for neither a registry nor a pre-deploy hook. The leader has a timeout for both.
     async fn after_hook(
         &mut self,
         context: &Context,
@@ -191,11 +191,16 @@ impl ProgressView {
         loop {
             let service = context.client.get(&format!("/services/{id}")).await?;
             let message = text(&service, "/UpdateStatus/Message");
-            if UpdateKind::parse(message) != UpdateKind::HookRunning {
+            let kind = UpdateKind::parse(message);
+            if !matches!(kind, UpdateKind::HookRunning | UpdateKind::ImageLookup) {
                 if rollback == Rollback::IsFailure && is_cancelled(&during, &service) {
-                    return Err(CliError::new(
-                        "service update rolled back: it was cancelled during its pre-deploy hook",
-                    ));
+                    let step = match UpdateKind::parse(&shown) {
+                        UpdateKind::ImageLookup => "the lookup of its image",
+                        _ => "its pre-deploy hook",
+                    };
+                    return Err(CliError::new(format!(
+                        "service update rolled back: it was cancelled during {step}"
+                    )));
                 }
                 return Ok(service);
             }
@@ -310,7 +315,8 @@ fn is_cancelled(during: &Value, after: &Value) -> bool {
             .all(|it| after["Spec"][it] == during[spec][it])
     };
     let kind = UpdateKind::parse(text(after, "/UpdateStatus/Message"));
-    has("PreviousSpec") && !has("Spec") && kind != UpdateKind::HookFailed
+    let has_failed = matches!(kind, UpdateKind::HookFailed | UpdateKind::UnresolvedImage);
+    has("PreviousSpec") && !has("Spec") && !has_failed
 }
 
 /// Returns the tasks of the service's current spec, and the nodes that are up.
