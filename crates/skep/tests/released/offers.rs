@@ -10,7 +10,7 @@ use skep::settings::{file, flags};
 use skep_testkit::{Host, Lab, LabSpec, get_in};
 
 /// The commit of each release, and its list.
-const OFFERED: [(&str, &str); 4] = [
+const OFFERED: [(&str, &str); 5] = [
     (
         "0e389ec",
         include_str!("../../../../tests/released/0e389ec/offers.txt"),
@@ -26,6 +26,10 @@ const OFFERED: [(&str, &str); 4] = [
     (
         "0f2f22c3",
         include_str!("../../../../tests/released/0f2f22c3/offers.txt"),
+    ),
+    (
+        "e76a3f7f",
+        include_str!("../../../../tests/released/e76a3f7f/offers.txt"),
     ),
 ];
 
