@@ -4,6 +4,7 @@
 //! `SKEP_RECORD_WITH=PROGRAM` records the newest release's archive again with a build of that commit.
 
 use std::fs;
+use std::os::unix::fs::symlink;
 use std::path::Path;
 
 use serde_json::Value;
@@ -64,12 +65,17 @@ pub fn certificate(host: &Host) -> String {
     String::from_utf8(curl.output().unwrap().stdout).unwrap()
 }
 
-/// Replaces a path in all JSON files below a folder.
+/// Replaces a path in all JSON files and links below a folder.
 pub fn replace_path(folder: &Path, from: &str, to: &str) {
     for entry in fs::read_dir(folder).unwrap().map(Result::unwrap) {
         let path = entry.path();
         if entry.file_type().unwrap().is_dir() {
             replace_path(&path, from, to);
+        } else if let Ok(target) = fs::read_link(&path)
+            && let Ok(below) = target.strip_prefix(from)
+        {
+            fs::remove_file(&path).unwrap();
+            symlink(Path::new(to).join(below), &path).unwrap();
         } else if path.extension().is_some_and(|it| it == "json") {
             let text = fs::read_to_string(&path).unwrap();
             fs::write(&path, text.replace(from, to)).unwrap();
@@ -84,10 +90,15 @@ fn the_features_of_be4ad317_open_whole() {
 
 #[test]
 fn the_features_of_0f2f22c3_open_whole() {
-    if let Some(program) = std::env::var_os("SKEP_RECORD_WITH") {
-        crate::released::record::record(Path::new(&program), &archive("0f2f22c3"));
-    }
     open_whole("0f2f22c3");
+}
+
+#[test]
+fn the_features_of_e76a3f7f_open_whole() {
+    if let Some(program) = std::env::var_os("SKEP_RECORD_WITH") {
+        crate::released::record::record(Path::new(&program), &archive("e76a3f7f"));
+    }
+    open_whole("e76a3f7f");
 }
 
 fn open_whole(release: &str) {
@@ -169,33 +180,16 @@ fn the_replicated_volume_has_its_data_and_backup(lab: &Lab, backup: &str) {
         (printed == "written before\n").then_some(()).ok_or(printed)
     });
     let shown = status(primary, "notes").to_string();
-    assert!(shown.contains(backup), "{backup}: {shown}");
+    // On another date the schedule may be due, and then the status has that backup.
+    let has_another = fs::read_dir(lab.dir().join("backups/snapshots"))
+        .unwrap()
+        .count()
+        > 1;
+    assert!(shown.contains(backup) || has_another, "{backup}: {shown}");
     let restore = [
         "volume", "restore", "--from", "notes", "--to", backup, "restored",
     ];
     primary.skep(&restore).ok();
     let printed = docker(primary, "run --rm -v restored:/r say /r/file =0");
     assert_eq!(printed, "written before");
-}
-
-/// Waits until the store has records of each of these kinds, or of none.
-pub fn await_kinds(manager: &Host, kinds: &[&str], are_stored: bool) {
-    let (key, file) = (skep_rpc::Kek::generate(), manager.dir.join("kinds.bak"));
-    let key_file = manager.dir.join("kinds.key");
-    fs::write(&key_file, key.to_string()).unwrap();
-    eventually(&format!("these kinds are stored: {are_stored}"), || {
-        skep(
-            manager,
-            &format!(
-                "swarm backup -q --key-file {} {}",
-                key_file.display(),
-                file.display()
-            ),
-        );
-        let (_, store) = skep_manager::backup::open(&fs::read(&file).unwrap(), &key).unwrap();
-        fs::remove_file(&file).unwrap();
-        let mut wrong = kinds.to_vec();
-        wrong.retain(|kind| store.resources.iter().any(|it| it.kind == *kind) != are_stored);
-        wrong.is_empty().then_some(()).ok_or(wrong.join(" "))
-    });
 }

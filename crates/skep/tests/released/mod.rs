@@ -2,10 +2,14 @@
 //! has a data root that the release filled, its answers about all that is in there, and the list.
 
 pub mod features;
+mod kinds;
 mod offers;
+mod projects;
 pub mod record;
+mod record_stacks;
 mod record_store;
 mod same;
+mod stacks;
 mod store;
 
 use std::fs;
@@ -40,6 +44,11 @@ fn what_be4ad317_stored_is_there_whole() {
 #[test]
 fn what_0f2f22c3_stored_is_there_whole() {
     is_there_whole("0f2f22c3", the_dashboard_user_is_there);
+}
+
+#[test]
+fn what_e76a3f7f_stored_is_there_whole() {
+    is_there_whole("e76a3f7f", the_dashboard_user_is_there);
 }
 
 fn the_dashboard_user_is_there(host: &Host) {
@@ -88,27 +97,7 @@ fn is_there_whole(release: &str, further: impl FnOnce(&Host)) {
 /// from layers to what a build made.
 fn unpack(release: &str, dir: &Path) {
     tar(&["-xzf", &format!("{RELEASES}/{release}/data.tar.gz")], dir);
-    let containers = fs::read_dir(dir.join("data/containers")).unwrap();
-    let records = containers.map(|entry| entry.unwrap().path().join("container.json"));
-    let answers = fs::read_dir(dir.join("answers")).unwrap();
-    for file in records.chain(answers.map(|entry| entry.unwrap().path())) {
-        let text = fs::read_to_string(&file).unwrap();
-        let text = text.replace(RECORDED_AT, dir.to_str().unwrap());
-        fs::write(&file, text).unwrap();
-    }
-    for layer in fs::read_dir(dir.join("data/image/layers")).unwrap() {
-        relink(&layer.unwrap().path().join("diff"), dir);
-    }
-}
-
-/// Has a link of the archive lead to where the files are.
-fn relink(link: &Path, dir: &Path) {
-    let Ok(target) = fs::read_link(link) else {
-        return;
-    };
-    let below = target.strip_prefix(RECORDED_AT).unwrap();
-    fs::remove_file(link).unwrap();
-    std::os::unix::fs::symlink(dir.join(below), link).unwrap();
+    features::replace_path(dir, RECORDED_AT, dir.to_str().unwrap());
 }
 
 fn containers_are_as_they_were(host: &Host) {

@@ -11,15 +11,21 @@ use skep_testkit::csi::{DRIVER, Storage};
 use skep_testkit::{ChildGuard, Cluster, Host, Lab, eventually};
 
 use crate::released::features::{
-    ANSWERS, DOMAIN, PASSWORD, await_kinds, await_primary, certificate, docker, flags, metrics,
-    replace_path, start,
+    ANSWERS, DOMAIN, PASSWORD, await_primary, certificate, docker, flags, metrics, replace_path,
+    start,
 };
+use crate::released::kinds::{await_kinds, stored_kinds};
 use crate::released::{RECORDED_AT, RELEASES, tar};
 
 /// Its registry refuses connections, so the name resolves to the local image at once.
 pub const IMAGE: &str = "127.0.0.1:1/say:1";
 /// The kinds of records that the archive of [`crate::released::store`] lacks. The replicated volume has `skep.copies`.
-const KINDS: [&str; 3] = ["skep.acme-account", "skep.acme-budget", "skep.registry-tag"];
+const KINDS: [&str; 4] = [
+    "skep.acme-account",
+    "skep.acme-budget",
+    "skep.backup-run",
+    "skep.registry-tag",
+];
 
 fn run(command: &mut Command) {
     let output = command.output().unwrap();
@@ -72,10 +78,13 @@ pub fn record(program: &Path, archive: &str) {
     pack(&mut cluster, archive, &["backups", "backup.env"]);
 }
 
-/// Stops both hosts, and archives their data, the answers and the `further` paths.
+/// Stops both hosts, and archives their data, the answers, the list of stored kinds and the `further` paths.
 pub fn pack(cluster: &mut Lab, archive: &str, further: &[&str]) {
     let dir = cluster.dir().to_owned();
-    cluster.hosts.iter_mut().rev().for_each(Host::stop);
+    let kinds = Vec::from_iter(stored_kinds(&cluster.hosts[0]));
+    fs::write(dir.join("answers/kinds"), kinds.join("\n")).unwrap();
+    // The manager stops first, so that work in progress is not recorded as failed.
+    cluster.hosts.iter_mut().for_each(Host::stop);
     cluster.hosts.iter_mut().for_each(Host::lose_power);
     replace_path(&dir, dir.to_str().unwrap(), RECORDED_AT);
     // The name server of the machine that this ran on is nobody's concern.

@@ -6,12 +6,13 @@ use std::path::Path;
 use serde_json::Value;
 use skep_testkit::{ChildGuard, Host, Lab, LabSpec, eventually};
 
-use crate::released::features::{await_kinds, docker, skep, start};
+use crate::released::features::{docker, skep, start};
+use crate::released::kinds::await_kinds;
 use crate::released::record::{
     IMAGE, add_user, certify, certify_for_a_century, images, pack, push,
 };
 use crate::released::store::{
-    ANSWERS, address_plugin, archive, await_run, await_task, flags, get, manifest_status,
+    ANSWERS, address_plugin, await_run, await_task, flags, get, manifest_status,
 };
 
 /// The second file ends the line, so that it is logged.
@@ -35,7 +36,7 @@ const KINDS: [&str; 16] = [
     "skep.schedule-state",
 ];
 
-pub fn record(program: &Path) {
+pub fn record(program: &Path, archive: &str) {
     let mut lab = Lab::new(&LabSpec::new(program, 2)).unwrap();
     let answers = lab.dir().join("answers");
     fs::create_dir(&answers).unwrap();
@@ -74,7 +75,7 @@ pub fn record(program: &Path) {
     // After the answers, because each tick changes the service.
     schedule(manager, "ticker", "every 3s");
     await_run(manager, "ticker", "succeeded");
-    pack(&mut lab, &archive(), &["host1/addresses/given"]);
+    pack(&mut lab, archive, &["host1/addresses/given"]);
 }
 
 fn create(manager: &Host, name_and_flags: &str, arguments: &str) {

@@ -1,7 +1,7 @@
-//! The kinds of records of 0f2f22c3 that [`crate::released::features`] lacks, with secret variables, a pinned image and a grown
+//! The kinds of records of a release that [`crate::released::features`] lacks, with secret variables, a pinned image and a grown
 //! network. The swarm was restored from a backup, and its worker has been off since.
 //!
-//! `SKEP_RECORD_WITH=PROGRAM` records the archive again with a build of that commit.
+//! `SKEP_RECORD_WITH=PROGRAM` records the newest release's archive again with a build of that commit.
 
 use std::fs;
 use std::os::unix::net::UnixStream;
@@ -12,9 +12,9 @@ use serde_json::{Value, json};
 use skep_testkit::{ChildGuard, Host, Lab, LabSpec, eventually};
 
 use crate::released::features::{
-    PASSWORD, all_records_are_readable, await_answer, await_kinds, docker, replace_path, skep,
-    start,
+    PASSWORD, all_records_are_readable, await_answer, docker, replace_path, skep, start,
 };
+use crate::released::kinds::await_kinds;
 use crate::released::{RECORDED_AT, RELEASES, tar};
 
 /// The paths whose answers are recorded.
@@ -28,8 +28,8 @@ pub const ANSWERS: [&str; 7] = [
     "/services/refused/runs",
 ];
 
-pub fn archive() -> String {
-    format!("{RELEASES}/0f2f22c3/store.tar.gz")
+fn archive(release: &str) -> String {
+    format!("{RELEASES}/{release}/store.tar.gz")
 }
 
 pub fn flags() -> Vec<String> {
@@ -121,12 +121,21 @@ pub fn await_task(host: &Host, service: &str, text: &str) -> String {
 
 #[test]
 fn the_store_of_0f2f22c3_opens_whole_and_its_features_continue() {
+    open_and_continue("0f2f22c3");
+}
+
+#[test]
+fn the_store_of_e76a3f7f_opens_whole_and_its_features_continue() {
     if let Some(program) = std::env::var_os("SKEP_RECORD_WITH") {
-        crate::released::record_store::record(Path::new(&program));
+        crate::released::record_store::record(Path::new(&program), &archive("e76a3f7f"));
     }
+    open_and_continue("e76a3f7f");
+}
+
+fn open_and_continue(release: &str) {
     let mut lab = Lab::new(&LabSpec::new(env!("CARGO_BIN_EXE_skep"), 2)).unwrap();
     let dir = lab.dir().to_owned();
-    tar(&["-xzf", &archive()], &dir);
+    tar(&["-xzf", &archive(release)], &dir);
     replace_path(&dir, RECORDED_AT, dir.to_str().unwrap());
     let recorded = |name: &str| fs::read_to_string(dir.join("answers").join(name)).unwrap();
     let _plugin = address_plugin(&lab.hosts[0]);
