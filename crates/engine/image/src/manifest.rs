@@ -110,7 +110,7 @@ pub(super) fn choose(index: &ImageIndex, wanted: Option<&Platform>) -> Result<St
 
 /// Searches an index, and the indexes nested in it, for the image of a platform. The caller fetches the documents.
 pub(super) struct PlatformSearch<'a> {
-    /// This host's platform without one.
+    /// `None` asks for the platform of this host.
     wanted: Option<&'a Platform>,
     /// Digests of the fitting entries that were not tried yet, the best last.
     candidates: Vec<String>,

@@ -3,7 +3,7 @@
 use skep_objects::reference::Reference;
 
 use super::Source;
-use crate::manifest::{FetchedManifest, ParsedManifest, choose, parse};
+use crate::manifest::{FetchedManifest, ParsedManifest, PlatformSearch, parse};
 use crate::registry::platforms_of;
 use crate::{Distribution, ImageConfig, ImageError, Images, RegistryAuth};
 
@@ -70,13 +70,18 @@ impl Images {
         let pinned = Reference::parse(name)?.with_digest(digest)?;
         let source = Source::new(self, &pinned, auth).await;
         let mut document = self.top_document(&source, &pinned).await?;
-        if let ParsedManifest::Index(index) = parse(&document)? {
-            let first = index.manifests().first().map(|it| it.digest().to_string());
-            let chosen = choose(&index, None).or_else(|error| first.ok_or(error))?;
+        let mut search = PlatformSearch::new(None);
+        let manifest = loop {
+            let index = match parse(&document)? {
+                ParsedManifest::Manifest(manifest) => break manifest,
+                ParsedManifest::Index(index) => index,
+            };
+            let first = index.manifests().first();
+            let chosen = match (search.next_digest(&index), first) {
+                (Err(ImageError::NoPlatform { .. }), Some(first)) => first.digest().to_string(),
+                (chosen, _) => chosen?,
+            };
             document = source.manifest(&chosen).await?;
-        }
-        let ParsedManifest::Manifest(manifest) = parse(&document)? else {
-            return Err(ImageError::invalid("manifest", "nested image index"));
         };
         let digest = manifest.config().digest().to_string();
         self.config_of_manifest(&source, &document, &digest).await
