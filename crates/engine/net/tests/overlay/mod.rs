@@ -77,6 +77,7 @@ fn a_node_is_reached_by_an_address_that_is_translated_to_it() {
             shell("nft add rule ip nat output ip daddr 198.51.100.1 dnat to 192.0.2.1");
         });
         swarm.ensure(&overlay("n1", "10.0.1.0/24", 4097));
+        swarm.node_addresses("n1", "10.0.1.20");
         swarm.task("n1", "", "a", 0, &["10.0.1.3"]);
         swarm.task("n1", "", "b", 1, &["10.0.1.4"]);
         let a = swarm.container(0, "a", &[("n1", &["10.0.1.3/24"])]);

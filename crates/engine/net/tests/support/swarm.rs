@@ -202,7 +202,7 @@ impl Swarm {
             node_id: node.id.clone(),
             addresses: vec![format!("{prefix}{}", i + 2)],
             node_addr: node.addr.clone(),
-            source_addrs: vec![node.addr.clone()],
+            source_addrs: source_addresses(node),
             ..NodeEndpoint::default()
         });
         let nodes = nodes.collect();
@@ -214,7 +214,7 @@ impl Swarm {
         let nodes = self.nodes.iter().map(|node| NodeEndpoint {
             node_id: node.id.clone(),
             node_addr: node.addr.clone(),
-            source_addrs: vec![node.addr.clone()],
+            source_addrs: source_addresses(node),
             wireguard_public_key: node.net.wireguard_public_key(),
             ..NodeEndpoint::default()
         });
@@ -272,4 +272,11 @@ fn plug(host: &Namespace, port: &str, address: &str, switch: u32) {
     };
     RouteSocket::open().unwrap().create_link(&new).unwrap();
     host.run(|| support::address("eth0", &[address]));
+}
+
+/// What the node's agent would report.
+fn source_addresses(node: &Node) -> Vec<String> {
+    let data_path = node.addr.parse().unwrap();
+    let addresses = node.host.run(|| skep_net::source_addresses(data_path));
+    addresses.unwrap().iter().map(ToString::to_string).collect()
 }
