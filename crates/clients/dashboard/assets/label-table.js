@@ -11,6 +11,7 @@ export const IPC_LABEL = "skep.ipc";
 export const SHM_SIZE_LABEL = "skep.shm-size";
 export const SECURITY_OPT_LABEL = "skep.security-opt";
 export const PORTS_LABEL = "skep.ports";
+export const KEEP_DIGESTS_LABEL = "skep.keep-digests";
 export const PLACEMENT_STRATEGY_LABEL = "skep.placement.strategy";
 export const REBALANCE_LABEL = "skep.rebalance";
 export const LOST_AFTER_LABEL = "skep.lost-after";
