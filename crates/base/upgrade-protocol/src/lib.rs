@@ -85,7 +85,7 @@ pub async fn digest_of(path: &Path) -> io::Result<String> {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn rpm_is_told_that_the_package_has_no_signature() {
+    fn an_unsigned_rpm_is_installed() {
         let mut lines = include_str!("upgrade.sh").lines();
         let install = lines.find(|line| line.contains(" rpm -U ")).unwrap();
         assert!(install.contains(" --nosignature "), "{install}");

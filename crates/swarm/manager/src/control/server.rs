@@ -31,7 +31,7 @@ pub struct ControlServer {
     services: LeaderServices,
     /// The nodes' reports. None in tests without nodes.
     engines: Option<LeaderPart<Engines>>,
-    /// None in tests without logs.
+    /// The broker, which remembers deleted tasks. None in tests without logs.
     logs: Option<LeaderPart<LogBroker>>,
 }
 

@@ -39,7 +39,7 @@ const BRIDGE_RULES: [(&str, &str); 8] = [
     ),
 ];
 
-/// One of dockerd's bridges.
+/// A bridge of dockerd, with the subnets that its rules may name.
 pub(super) struct Bridge {
     pub name: String,
     pub subnets: Vec<Cidr>,
