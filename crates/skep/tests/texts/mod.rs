@@ -1,5 +1,5 @@
 //! One swarm seen through Docker's command line and through skep's, called by the name `docker`:
-//! what they print, their complaints and their exit codes are the same to the letter, ages apart.
+//! what they print, their complaints and their exit codes are the same to the letter, apart from ages and advice.
 
 mod commands;
 
@@ -10,6 +10,18 @@ use std::process::Stdio;
 use skep_testkit::{Cluster, Host, eventually, images};
 
 use commands::{QUESTIONS, REFUSALS, STACK, TABLES};
+
+/// Advice that skep gives in its own words: how Docker's line starts, and skep's whole line.
+const OWN_ADVICE: [(&str, &str); 2] = [
+    (
+        "To add a worker to this swarm",
+        "To add a worker, run this on its host:",
+    ),
+    (
+        "Warning: DOCKER_HOST environment variable",
+        "Warning: DOCKER_HOST is set, so the current context has no effect. Unset it, or pass --context.",
+    ),
+];
 
 struct ComparedSwarm {
     cluster: Cluster,
@@ -55,7 +67,7 @@ impl ComparedSwarm {
             ))
         };
         (
-            text(&real.stdout, &real.stderr, real.code),
+            with_own_advice(&text(&real.stdout, &real.stderr, real.code)),
             text(
                 &String::from_utf8_lossy(&ours.stdout),
                 &String::from_utf8_lossy(&ours.stderr),
@@ -63,6 +75,15 @@ impl ComparedSwarm {
             ),
         )
     }
+}
+
+/// Docker's answer, with its advice replaced by skep's.
+fn with_own_advice(answer: &str) -> String {
+    let lines = answer.split('\n').map(|line| {
+        let advice = OWN_ADVICE.iter().find(|(start, _)| line.starts_with(start));
+        advice.map_or(line, |(_, ours)| ours)
+    });
+    Vec::from_iter(lines).join("\n")
 }
 
 /// Words of a line; a template is one word.

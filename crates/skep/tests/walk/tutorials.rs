@@ -119,7 +119,7 @@ fn create_a_swarm(swarm: &Swarm) {
     let address = swarm.manager1().address;
     let said = swarm.docker(&format!("swarm init --advertise-addr {address}"));
     assert!(said.contains("is now a manager."), "{said}");
-    assert!(said.contains("To add a worker, run this on its host:"));
+    assert!(said.contains("To add a worker to this swarm, run the following command:"));
     let info = swarm.docker("info");
     for line in [
         "Swarm: active",
