@@ -1,11 +1,18 @@
 //! The interface through which the node configures the host's engine.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use skep_async_trait::async_trait;
 use skep_engine::{Engine, EngineError, ListOptions, SwarmInfo};
+use tokio::runtime::Handle;
+use tokio::sync::Mutex;
 
 use crate::mount_checks::MountChecks;
+
+/// How long the engine may take to list its containers for the doctor.
+const LIST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The host's networks and mounts, as far as they concern the swarm.
 #[async_trait]
@@ -29,6 +36,8 @@ pub struct EngineHost {
     engine: Engine,
     bridge: String,
     mount_checks: Arc<MountChecks>,
+    /// Held while containers are listed, so that a list that hangs occupies only one thread.
+    listing: Arc<Mutex<()>>,
 }
 
 impl EngineHost {
@@ -39,7 +48,24 @@ impl EngineHost {
             engine,
             bridge,
             mount_checks: Arc::default(),
+            listing: Arc::default(),
         }
+    }
+
+    /// The paths that running containers mount.
+    ///
+    /// A container is locked while its state is saved, so the list blocks its thread while the data root hangs.
+    async fn mounted_paths(&self) -> BTreeSet<String> {
+        let listing = Arc::clone(&self.listing).lock_owned().await;
+        let engine = self.engine.clone();
+        let list = tokio::task::spawn_blocking(move || {
+            let _listing = listing;
+            Handle::current().block_on(engine.list(&ListOptions::default()))
+        });
+        // Only a filter can make the list fail.
+        let running = list.await.ok().and_then(Result::ok).unwrap_or_default();
+        let mounts = running.into_iter().flat_map(|row| row.mounts);
+        mounts.map(|mount| mount.source).collect()
     }
 }
 
@@ -62,10 +88,8 @@ impl SwarmHost for EngineHost {
     }
 
     async fn failed_mounts(&self) -> Vec<String> {
-        // Only a filter can make the list fail.
-        let running = self.engine.list(&ListOptions::default()).await;
-        let mounts = running.into_iter().flatten().flat_map(|row| row.mounts);
-        let paths = mounts.map(|mount| mount.source).collect();
-        self.mount_checks.failures(paths).await
+        // The agent reports a data root that hangs.
+        let paths = tokio::time::timeout(LIST_TIMEOUT, self.mounted_paths()).await;
+        self.mount_checks.failures(paths.unwrap_or_default()).await
     }
 }
