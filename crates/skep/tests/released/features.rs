@@ -180,12 +180,11 @@ fn the_replicated_volume_has_its_data_and_backup(lab: &Lab, backup: &str) {
         (printed == "written before\n").then_some(()).ok_or(printed)
     });
     let shown = status(primary, "notes").to_string();
-    // On another date the schedule may be due, and then the status has that backup.
-    let has_another = fs::read_dir(lab.dir().join("backups/snapshots"))
-        .unwrap()
-        .count()
-        > 1;
-    assert!(shown.contains(backup) || has_another, "{backup}: {shown}");
+    // The repository has the recorded backup, and a newer one if the schedule has become due.
+    let snapshots = fs::read_dir(lab.dir().join("backups/snapshots")).unwrap();
+    let mut ids = snapshots.map(|entry| entry.unwrap().file_name().into_string().unwrap());
+    let shows_a_backup = ids.any(|id| id.get(..backup.len()).is_some_and(|id| shown.contains(id)));
+    assert!(shows_a_backup, "{backup}: {shown}");
     let restore = [
         "volume", "restore", "--from", "notes", "--to", backup, "restored",
     ];
