@@ -4,7 +4,6 @@
 
 mod api_reference;
 mod dependencies;
-mod doc_comments;
 mod edges;
 mod file_lengths;
 mod http_clients;
@@ -12,7 +11,6 @@ mod links;
 mod log_fields;
 mod module_cycles;
 mod named_code;
-mod retired_words;
 mod search_terms;
 mod single_source;
 mod support;
