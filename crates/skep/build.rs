@@ -11,6 +11,7 @@ fn main() {
     let out = PathBuf::from(env::var_os("OUT_DIR").expect("cargo names it"));
     find_commit(&out);
     link_statically(&out);
+    omit_unwind_tables(&out);
 }
 
 /// Tells `src/commit.rs` where commits are noted.
@@ -98,4 +99,22 @@ fn archive_path(name: &str) -> String {
         ),
         Err(error) => panic!("start {compiler}: {error} (Debian: gcc; Fedora: gcc)"),
     }
+}
+
+/// Leaves the Rust code's unwind tables, a twelfth of the program, out of a build for size: the profile `dist`. It
+/// aborts on a panic, and has no symbols for a backtrace. A build with debug information keeps them for profilers.
+///
+/// The C libraries keep theirs, because the unwinder aborts if it cannot find its own frames. rustc's
+/// `force-unwind-tables=no` has no effect with link-time optimisation, and LLD cannot discard the tables of single files.
+fn omit_unwind_tables(out: &Path) {
+    let is = |name: &str, value: &str| env::var(name).is_ok_and(|text| text == value);
+    let is_for_size = is("OPT_LEVEL", "s") && is("DEBUG", "false");
+    if !is_for_size || !is("TARGET", "x86_64-unknown-linux-gnu") {
+        return;
+    }
+    let script = out.join("omit_unwind_tables.ld");
+    let text = "SECTIONS { /DISCARD/ : { *.rcgu.o(.eh_frame) } } INSERT AFTER .text;\n";
+    fs::write(&script, text).expect("OUT_DIR is writable");
+    println!("cargo::rustc-link-arg-bins=-fuse-ld=bfd");
+    println!("cargo::rustc-link-arg-bins=-T{}", script.display());
 }

@@ -14,25 +14,30 @@ const SCRIPTS: [&str; 4] = [
     "packaging/files/download.sh",
     "packaging/files/get.sh",
     "crates/clients/cli/src/cmd/servers/setup.sh",
-    "crates/base/upgrade-protocol/src/upgrade.sh",
+    "crates/base/client/src/upgrade/upgrade.sh",
 ];
 
 /// `cargo xtask check`: also runs clippy by itself, and rustdoc.
 pub fn all() -> Result<()> {
     tools::install()?;
-    sources()?;
+    rust_sources()?;
+    other_sources()?;
     run(cargo(&["clippy", "--quiet", "--workspace", "--all-targets"]).args(["--", "-Dwarnings"]))?;
     run(cargo(&["doc", "--workspace", "--no-deps", "--quiet"]).env("RUSTDOCFLAGS", "-D warnings"))
 }
 
-/// The checks that this user and this Rust can run.
-pub fn sources() -> Result<()> {
+/// The format, if this Rust can check it, and the rules in `xtask/tests`.
+pub fn rust_sources() -> Result<()> {
     if compiler::can_lint() {
         run(&mut cargo(&["fmt", "--all", "--check"])).context("`cargo xtask fmt` fixes this")?;
     }
     let mut rules = cargo(&["test", "--quiet", "--package", "xtask"]);
-    compiler::set_wrapper(&mut rules, Purpose::Lint)?;
-    run(&mut rules)?;
+    compiler::set_wrapper(&mut rules, Purpose::Test)?;
+    run(&mut rules)
+}
+
+/// JavaScript, shell scripts, workflows and licences. These need the test tools, and so root.
+pub fn other_sources() -> Result<()> {
     if !tools::are_usable() {
         return Ok(());
     }

@@ -24,9 +24,7 @@ pub fn fuzz(args: &[String]) -> Result<()> {
         .args(["--config", "profile.dev.package.skep-fuzz.opt-level=3"])
         // Dependencies get the same features as in a test build, so its artifacts are reused.
         .args(["build", "--quiet", "--workspace"])
-        .args(["--example", "fuzz"])
-        // Rebuilds are rare, so the incremental cache is not worth its disk space.
-        .env("CARGO_INCREMENTAL", "0");
+        .args(["--example", "fuzz"]);
     compiler::set_wrapper(&mut build, Purpose::Fuzz)?;
     run(&mut build)?;
     let fuzzer = compiler::own_path()?

@@ -24,7 +24,7 @@ pub fn run(args: &[String]) -> Result<()> {
     let old = old.transpose()?;
     let soak = |seed: &str| {
         let mut command = cargo(&["test", "--quiet", "--workspace", &tools::runner_argument()?]);
-        compiler::set_wrapper(&mut command, Purpose::Lint)?;
+        compiler::set_wrapper(&mut command, Purpose::Test)?;
         command.args(["--test", "daemons", "--", "--nocapture", "under_faults"]);
         command.arg("--test-threads=1");
         if old.is_some() {

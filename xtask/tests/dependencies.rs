@@ -44,25 +44,47 @@ fn no_dependency_is_unused() {
 /// Otherwise `cargo xtask quick` would compile dependencies a second time.
 #[test]
 fn skep_features_enables_the_features_of_the_whole_workspace() {
-    let features = |selection: &[&str]| -> BTreeSet<String> {
-        let mut tree = Command::new(env!("CARGO"));
-        tree.args(["tree", "--locked", "--prefix=none", "--format={p} [{f}]"]);
-        let output = tree.args(selection).output().unwrap();
-        assert!(output.status.success(), "{output:?}");
-        let text = String::from_utf8(output.stdout).unwrap();
-        let lines = text.lines().map(|line| line.trim_end_matches(" (*)"));
-        lines
-            .filter(|it| !it.is_empty() && !it.ends_with("[]"))
-            .map(str::to_owned)
-            .collect()
-    };
     let all = features(&["--workspace", "--exclude=xtask"]);
     let enabled = features(&["--package=skep-features"]);
-    let missing: Vec<_> = all.difference(&enabled).collect();
+    let has_features = |line: &&String| line.contains(' ');
+    let missing: Vec<_> = all.difference(&enabled).filter(has_features).collect();
     assert!(
         missing.is_empty(),
         "add to tests/skep-features: {missing:#?}"
     );
+}
+
+/// Otherwise `cargo xtask test` would compile the workspace again after `cargo run`.
+#[test]
+fn cargo_run_enables_the_same_features_as_the_tests() {
+    let of_tests = features(&["--workspace", "--exclude=xtask"]);
+    let of_run = features(&["--edges=normal,build"]);
+    let different: Vec<_> = of_run.difference(&of_tests).collect();
+    assert!(
+        different.is_empty(),
+        "add their other features to the dependencies of tests/skep-features: {different:#?}"
+    );
+}
+
+#[test]
+fn the_released_program_has_no_features_for_tests() {
+    let released = features(&["--package=skep", "--edges=normal,build"]);
+    let is_for_tests = |line: &&String| has_word(line, "testing") || line.contains("test-util");
+    assert_eq!(released.iter().find(is_for_tests), None);
+}
+
+/// A line for each selected package and dependency, with its enabled features.
+fn features(selection: &[&str]) -> BTreeSet<String> {
+    let mut tree = Command::new(env!("CARGO"));
+    tree.args(["tree", "--locked", "--prefix=none", "--format={lib} {f}"]);
+    tree.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(".."));
+    let output = tree.args(selection).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let text = String::from_utf8(output.stdout).unwrap();
+    let lines = text
+        .lines()
+        .map(|line| line.trim_end_matches(" (*)").trim());
+    lines.map(str::to_owned).collect()
 }
 
 fn read_code(dir: &Path, code: &mut String) {

@@ -34,7 +34,7 @@ pub fn program() -> Result<PathBuf> {
         .context("no target directory")?
         .join("dist/skep");
     if !program.exists() {
-        bail!("{program:?} is missing: cargo build --profile dist");
+        bail!("{program:?} is missing: cargo build --profile dist -p skep");
     }
     Ok(program)
 }

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use anyhow::Result;
 
+use crate::stubs::Stubs;
 use crate::{GeneratedFile, generated_file, proto_files};
 
 /// Protobuf package, and the file that has its code.
@@ -32,11 +33,11 @@ pub(crate) fn generate(root: &Path) -> Result<Vec<GeneratedFile>> {
     let proto = root.join("crates/base/buildkit/proto");
     let descriptors = protox::compile(proto_files(&proto)?, [&proto])?;
     let out = tempfile::tempdir()?;
-    tonic_prost_build::configure()
+    prost_build::Config::new()
+        .service_generator(Box::new(Stubs))
         .out_dir(out.path())
-        .build_transport(false)
-        .btree_map(".")
-        .bytes(".fsutil.types.Packet.data")
+        .btree_map(["."])
+        .bytes([".fsutil.types.Packet.data"])
         .skip_debug(WITHOUT_DEBUG)
         .compile_fds(descriptors)?;
     PACKAGES

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use anyhow::Result;
 
+use crate::stubs::Stubs;
 use crate::{GeneratedFile, generated_file, proto_files};
 
 /// Protobuf package, and the module of `skep-rpc` that holds its services.
@@ -28,7 +29,8 @@ pub(crate) fn generate(root: &Path) -> Result<Vec<GeneratedFile>> {
         "methods.rs",
         "crates/swarm/rpc/src/generated/methods.rs",
     );
-    tonic_prost_build::configure()
+    prost_build::Config::new()
+        .service_generator(Box::new(Stubs))
         .out_dir(out.path())
         .extern_path(".docker.swarmkit.v1", "::skep_objects::swarmkit")
         .extern_path(".raftpb", "::skep_objects::raftpb")

@@ -6,13 +6,14 @@ mod selection;
 mod sources;
 mod tiers;
 
+use std::process::Command;
 use std::time::Instant;
 
-use anyhow::Result;
+use anyhow::{Result, anyhow};
 
 use self::nextest::{Nextest, Tier};
 use self::selection::Selection;
-use crate::command::{cargo, run};
+use crate::command::{cargo, repository, run};
 use crate::compiler::{self, LINTED_VERSION, Purpose};
 use crate::{arm, checks, released, tools};
 
@@ -34,7 +35,7 @@ pub fn full(args: &[String]) -> Result<()> {
     run_whole(Tier::Full)?;
     // nextest does not run the examples in documentation comments.
     let mut examples = cargo(&["test", "--quiet", "--doc"]);
-    compiler::set_wrapper(&mut examples, Purpose::Lint)?;
+    compiler::set_wrapper(&mut examples, Purpose::Test)?;
     run(examples.args(Selection::all().arguments()))?;
     arm::test_if_installed()
 }
@@ -51,14 +52,23 @@ fn run_part(tier: Tier, args: &[String]) -> Result<()> {
     result
 }
 
-/// The phases never overlap: a build beside running daemons would cause timeouts.
+/// No build runs beside the tests, because it would make their daemons time out.
 fn run_whole(tier: Tier) -> Result<()> {
     let mut times = Vec::new();
-    let nextest = timed(&mut times, "tools", || Nextest::install(tier))?;
-    timed(&mut times, "checks", checks::sources)?;
-    timed(&mut times, "build", || {
-        tiers::check(&nextest.build_and_list()?, &sources::packages()?)
+    let nextest = std::thread::scope(|scope| {
+        // The installation mostly waits for downloads, or uses one core.
+        let installation = scope.spawn(|| Nextest::install(tier));
+        timed(&mut times, "Rust checks", checks::rust_sources)?;
+        timed(&mut times, "build", build_all)?;
+        let installed = timed(&mut times, "waiting for tools", || installation.join());
+        installed.map_err(|_| anyhow!("the installation of the tools panicked"))?
     })?;
+    timed(&mut times, "other checks", || {
+        checks::other_sources()?;
+        tiers::check(&nextest.list()?, &sources::packages()?)
+    })?;
+    // Otherwise the first fsync of a daemon would wait for the gigabytes that the build has written.
+    run(Command::new("sync").arg("--file-system").arg(repository()))?;
     let result = timed(&mut times, "tests", || nextest.run(&Selection::all()));
     eprintln!("xtask: {}", times.join(", "));
     if tier == Tier::Test {
@@ -68,6 +78,13 @@ fn run_whole(tier: Tier) -> Result<()> {
     }
     print_omissions();
     result
+}
+
+/// Builds and lints what nextest will run.
+fn build_all() -> Result<()> {
+    let mut build = cargo(&["test", "--locked", "--no-run", "--timings"]);
+    compiler::set_wrapper(&mut build, Purpose::Test)?;
+    run(build.args(Selection::all().arguments()))
 }
 
 fn timed<T>(times: &mut Vec<String>, phase: &str, work: impl FnOnce() -> T) -> T {

@@ -14,8 +14,6 @@ use crate::command::{cargo, output, remove_package_variables, repository, run};
 use crate::compiler::{self, Purpose};
 use crate::tools::{self, NEXTEST_VERSION};
 
-/// Many tests wait for most of their time. The configuration has a lower limit for those with daemons.
-const TESTS_PER_CORE: usize = 3;
 /// The seed of tests that take a new one in each run of `full`.
 const RUN_SEED: &str = "SKEP_RUN_SEED";
 /// nextest's exit code for an empty selection.
@@ -34,6 +32,16 @@ pub struct Nextest {
     tier: Tier,
 }
 
+impl Tier {
+    /// Many tests wait for most of their time. The configuration says how many of these threads a test takes.
+    fn threads_per_core(self) -> usize {
+        match self {
+            Self::Test | Self::Latency => 3,
+            Self::Full => 6,
+        }
+    }
+}
+
 impl Nextest {
     /// Installs what the tier needs.
     pub fn install(tier: Tier) -> Result<Self> {
@@ -50,18 +58,11 @@ impl Nextest {
         Ok(Self { program, tier })
     }
 
-    /// Builds and lints all tests, and returns nextest's list of them.
-    pub fn build_and_list(&self) -> Result<Value> {
+    /// nextest's list of all tests.
+    pub fn list(&self) -> Result<Value> {
         let mut list = self.command("list", &Selection::all())?;
-        list.args([
-            "--timings",
-            "--message-format=json",
-            "--ignore-default-filter",
-        ]);
-        let list = serde_json::from_str(&output(&mut list)?)?;
-        // Otherwise the first fsync of a daemon would wait for the gigabytes that the build has written.
-        run(Command::new("sync").arg("--file-system").arg(repository()))?;
-        Ok(list)
+        list.args(["--message-format=json", "--ignore-default-filter"]);
+        Ok(serde_json::from_str(&output(&mut list)?)?)
     }
 
     /// The error has each failed test, its message, and the command that repeats it.
@@ -71,7 +72,10 @@ impl Nextest {
         }
         let mut nextest = self.command("run", selection)?;
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        nextest.arg(format!("--test-threads={}", cores * TESTS_PER_CORE));
+        nextest.arg(format!(
+            "--test-threads={}",
+            cores * self.tier.threads_per_core()
+        ));
         if tools::are_usable() {
             nextest.arg(tools::runner_argument()?);
         }
@@ -132,7 +136,12 @@ impl Nextest {
             .args(selection.arguments())
             .current_dir(repository());
         remove_package_variables(&mut command);
-        compiler::set_wrapper(&mut command, Purpose::Lint)?;
+        let purpose = if selection.is_all() {
+            Purpose::Test
+        } else {
+            Purpose::TestIncrementally
+        };
+        compiler::set_wrapper(&mut command, purpose)?;
         Ok(command)
     }
 }
@@ -140,8 +149,10 @@ impl Nextest {
 /// A test of another crate runs this program, so nextest does not build it.
 fn build_packaging() -> Result<()> {
     let mut build = cargo(&["build", "--locked", "--package=skep-packaging", FEATURES]);
+    // With `--tests`, the dependencies have the features with which they are already built.
+    build.args(["--bins", "--tests"]);
     remove_package_variables(&mut build);
-    compiler::set_wrapper(&mut build, Purpose::Lint)?;
+    compiler::set_wrapper(&mut build, Purpose::Test)?;
     run(&mut build)
 }
 

@@ -34,6 +34,10 @@ impl Selection {
         }
     }
 
+    pub fn is_all(&self) -> bool {
+        self.0 == Self::all().0
+    }
+
     pub fn arguments(&self) -> &[String] {
         &self.0
     }

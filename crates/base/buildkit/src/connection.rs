@@ -8,7 +8,6 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use http::{Request, Response};
-use hyper::body::Incoming;
 use hyper::client::conn::http2::SendRequest;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
@@ -64,7 +63,7 @@ impl Caller {
             .await?;
         let closed = CancellationToken::new();
         let ended: DropGuard = closed.clone().drop_guard();
-        tokio::spawn(async move {
+        skep_async::spawn(async move {
             let _ended = ended;
             // Calls in flight get the error.
             let _ = connection.await;
@@ -89,7 +88,7 @@ impl Caller {
 }
 
 impl tower_service::Service<Request<Body>> for Caller {
-    type Response = Response<Incoming>;
+    type Response = Response<Body>;
     type Error = hyper::Error;
     type Future = Pin<Box<dyn Future<Output = Result<Self::Response, Self::Error>> + Send>>;
 
@@ -98,6 +97,7 @@ impl tower_service::Service<Request<Body>> for Caller {
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        Box::pin(self.requests.send_request(request))
+        let response = self.requests.send_request(request);
+        Box::pin(async { Ok(response.await?.map(Body::new)) })
     }
 }

@@ -1,5 +1,5 @@
 //! Generated code; the modules are nested as the packages are, which it relies on.
-#![allow(missing_debug_implementations, clippy::all, clippy::too_many_lines)]
+#![allow(missing_debug_implementations, clippy::all)]
 
 pub mod fsutil {
     pub mod types {

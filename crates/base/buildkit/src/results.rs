@@ -9,15 +9,15 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use bytes::{Buf as _, BufMut as _, Bytes};
+use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
 use http::{Request, Response};
 use prost::Message as _;
+use skep_grpc::BytesCodec;
 use tokio::io::{AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::mpsc;
 use tonic::body::Body;
-use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::server::{Grpc, NamedService, StreamingService};
 use tonic::{Status, Streaming};
 
@@ -101,7 +101,7 @@ async fn folder(path: PathBuf, messages: Streaming<Bytes>) -> Answer {
         packet.map_err(|error| Status::invalid_argument(error.to_string()))
     });
     let (answers, queue) = mpsc::unbounded_channel::<Packet>();
-    let work = tokio::spawn(async move { merge_folder(&path, packets, answers).await });
+    let work = skep_async::spawn(async move { merge_folder(&path, packets, answers).await });
     let answers = futures::stream::unfold(queue, |mut queue| async {
         let packet = queue.recv().await?;
         Some((Ok(Bytes::from(packet.encode_to_vec())), queue))
@@ -138,7 +138,8 @@ impl tower_service::Service<Request<Body>> for Results {
     fn call(&mut self, request: Request<Body>) -> Self::Future {
         let results = self.clone();
         Box::pin(async move {
-            let mut grpc = Grpc::new(Raw).max_decoding_message_size(connection::MAX_MESSAGE_BYTES);
+            let mut grpc =
+                Grpc::new(BytesCodec).max_decoding_message_size(connection::MAX_MESSAGE_BYTES);
             Ok(grpc.streaming(Method(results), request).await)
         })
     }
@@ -153,43 +154,5 @@ impl StreamingService<Bytes> for Method {
 
     fn call(&mut self, request: tonic::Request<Streaming<Bytes>>) -> Self::Future {
         Box::pin(self.0.clone().take(request))
-    }
-}
-
-/// Passes messages through undecoded, because their type is known only later.
-#[derive(Debug, Clone, Copy, Default)]
-struct Raw;
-
-impl Codec for Raw {
-    type Encode = Bytes;
-    type Decode = Bytes;
-    type Encoder = Self;
-    type Decoder = Self;
-
-    fn encoder(&mut self) -> Self {
-        Self
-    }
-
-    fn decoder(&mut self) -> Self {
-        Self
-    }
-}
-
-impl Encoder for Raw {
-    type Item = Bytes;
-    type Error = Status;
-
-    fn encode(&mut self, item: Bytes, buffer: &mut EncodeBuf<'_>) -> Result<(), Status> {
-        buffer.put(item);
-        Ok(())
-    }
-}
-
-impl Decoder for Raw {
-    type Item = Bytes;
-    type Error = Status;
-
-    fn decode(&mut self, buffer: &mut DecodeBuf<'_>) -> Result<Option<Bytes>, Status> {
-        Ok(Some(buffer.copy_to_bytes(buffer.remaining())))
     }
 }

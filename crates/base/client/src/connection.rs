@@ -34,7 +34,7 @@ impl Connection {
         let (sender, connection) = hyper::client::conn::http1::handshake(io)
             .await
             .map_err(|error| lost(cause(&error)))?;
-        tokio::spawn(async move {
+        skep_async::spawn(async move {
             // Errors are reported through the response body.
             let _ = connection.with_upgrades().await;
         });

@@ -17,6 +17,7 @@ mod ssh;
 mod ssh_command;
 mod ssh_login;
 mod tls;
+pub mod upgrade;
 mod url;
 
 pub use body::{Body, data, empty, full, json_lines, streamed};

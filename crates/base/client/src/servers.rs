@@ -69,7 +69,7 @@ async fn probe(url: &str, node: &str, needs_leader: bool) -> Result<bool, CliErr
         let (mut sender, connection) = handshake(TokioIo::new(dial(url).await?))
             .await
             .map_err(lost)?;
-        tokio::spawn(connection);
+        skep_async::spawn(connection);
         let info = get(&mut sender, "/info")
             .await
             .map_err(lost)?

@@ -149,7 +149,7 @@ pub(super) fn spawn(url: &str, arguments: &[String]) -> Result<Streams, CliError
         return Err(CliError::new("the program ssh has no streams"));
     };
     // The error output is read continuously, so that the program never blocks on it.
-    let told = tokio::spawn(async move {
+    let told = skep_async::spawn(async move {
         let mut text = Vec::new();
         let mut stderr = stderr.take(MAX_STDERR_BYTES);
         let _ = stderr.read_to_end(&mut text).await;

@@ -4,13 +4,11 @@ use std::io;
 use std::path::Path;
 
 use http::Uri;
-use http::uri::PathAndQuery;
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::UnixStream;
 use tonic::transport::{Channel, Endpoint};
-use tonic::{Code, Request, Status};
-use tonic_prost::ProstCodec;
+use tonic::{Code, Request};
 
 use crate::call::Call;
 use crate::messages::{
@@ -96,16 +94,10 @@ impl Driver {
 
     /// Makes a call. All calls are idempotent.
     pub async fn call<Q: Call>(&self, request: Q) -> Result<Q::Answer, CsiError> {
-        let mut client = tonic::client::Grpc::new(self.channel.clone());
-        let answered = async {
-            let ready = client.ready().await;
-            ready.map_err(|error| Status::unavailable(text_of(&error)))?;
-            let codec = ProstCodec::<Q, Q::Answer>::default();
-            let path = PathAndQuery::from_static(Q::PATH);
-            let mut request = Request::new(request);
-            request.set_timeout(Q::TIMEOUT);
-            client.unary(request, path, codec).await
-        };
+        let mut client = skep_grpc::Client::new(self.channel.clone());
+        let mut request = Request::new(request);
+        request.set_timeout(Q::TIMEOUT);
+        let answered = client.unary(Q::PATH, request);
         let failed = |code, text: String| CsiError {
             call: Q::NAME,
             code,
@@ -147,15 +139,4 @@ impl Driver {
                 .unwrap_or_default(),
         })
     }
-}
-
-/// The error with its causes, since the first one only says that the transport failed.
-fn text_of(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(cause) = source {
-        text = format!("{text}: {cause}");
-        source = cause.source();
-    }
-    text
 }

@@ -225,7 +225,7 @@ impl NetnsSockets {
             return f();
         }
         let own = self.clone();
-        let made = tokio::task::spawn_blocking(move || own.run(f)).await;
+        let made = skep_async::spawn_blocking(move || own.run(f)).await;
         made.map_err(io::Error::other)?
     }
 }

@@ -19,6 +19,8 @@
 //! - [`problems`]: what is wrong with a swarm.
 //! - [`project_files`]: files of a Compose project, packed into a secret.
 //! - [`project_snapshot`]: the label that replaces those files in a spec from Docker's CLI.
+//! - [`release`]: what the API takes and returns for releases of stacks.
+//! - [`volume_moves`]: what managers and nodes tell each other about local volumes.
 //! - [`TaskRow`]: a task in a few words.
 //! - [`volume_notes`]: what managers write down beside a cluster volume.
 //! - [`extras`], [`autoscale`], [`jobs`], [`local_data`], [`secret_variables`], [`Strategy`]: what services have beyond that API, by labels.
@@ -48,6 +50,7 @@ pub mod problems;
 pub mod project_files;
 pub mod project_snapshot;
 pub mod records;
+pub mod release;
 mod secrecy;
 pub mod secret_variables;
 pub mod service_image;
@@ -61,6 +64,7 @@ mod text;
 pub mod timestamp;
 pub mod tmpfs;
 pub mod transitions;
+pub mod volume_moves;
 pub mod volume_notes;
 
 pub use commit::{build_time, commit, set_build_time, set_commit};
@@ -83,7 +87,7 @@ pub const ENGINE_VERSION: &str = "29.9.0";
 pub const CLI_VERSION: &str = "28.2.2";
 
 /// SwarmKit's messages, generated from `proto/docker/swarmkit/v1`.
-#[allow(missing_debug_implementations, clippy::all, clippy::too_many_lines)]
+#[allow(missing_debug_implementations, clippy::all)]
 pub mod swarmkit {
     pub use crate::task::{Task, TaskStatus, task_status};
 
@@ -91,13 +95,13 @@ pub mod swarmkit {
 }
 
 /// Raft's messages, generated from `proto/raftpb`.
-#[allow(clippy::all, clippy::too_many_lines)]
+#[allow(clippy::all)]
 pub mod raftpb {
     include!("generated/raftpb.rs");
 }
 
 /// skep's own messages, generated from `proto/skep/v1`.
-#[allow(clippy::all, clippy::too_many_lines)]
+#[allow(clippy::all)]
 pub mod skep_v1 {
     include!("generated/skep_v1.rs");
 }

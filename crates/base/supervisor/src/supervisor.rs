@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use parking_lot::Mutex;
-use skep_backoff::Backoff;
+use skep_async::Backoff;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 

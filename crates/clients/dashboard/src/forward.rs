@@ -103,7 +103,7 @@ pub(crate) async fn hijack(
         Ok(engine) => engine,
         Err(error) => return responses::failure(&error),
     };
-    tokio::spawn(async move {
+    skep_async::spawn(async move {
         let Ok(user) = upgrade.await.map(TokioIo::new) else {
             return;
         };

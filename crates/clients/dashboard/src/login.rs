@@ -95,7 +95,7 @@ impl Login {
     /// Hashes a new password.
     pub(crate) async fn hash(&self, password: String) -> Result<String, CliError> {
         let _permit = self.hashing.acquire().await;
-        tokio::task::spawn_blocking(move || passwords::hash(&password))
+        skep_async::spawn_blocking(move || passwords::hash(&password))
             .await
             .map_err(|error| CliError::new(error.to_string()))?
     }
@@ -109,7 +109,7 @@ impl Login {
         };
         let hash = user.and_then(|user| user.password.clone());
         let hash = hash.unwrap_or_else(|| DUMMY_HASH.to_owned());
-        tokio::task::spawn_blocking(move || passwords::is_right(&password, &hash))
+        skep_async::spawn_blocking(move || passwords::is_right(&password, &hash))
             .await
             .unwrap_or(false)
     }

@@ -55,7 +55,7 @@ impl LocalDashboard {
             match self.listener.accept().await {
                 Ok((io, peer)) => {
                     let _ = io.set_nodelay(true);
-                    tokio::spawn(self.dashboard.clone().connection(io, peer.ip()));
+                    skep_async::spawn(self.dashboard.clone().connection(Box::new(io), peer.ip()));
                 }
                 // Too many open files: others may close theirs.
                 Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,

@@ -30,7 +30,7 @@ pub(crate) async fn header(
     let (client, image) = (client.another(), image.to_owned());
     // A credential helper may block while it prompts the user.
     let found =
-        tokio::task::spawn_blocking(move || skep_cli::registry_auth(client, &config, &image));
+        skep_async::spawn_blocking(move || skep_cli::registry_auth(client, &config, &image));
     let found = found.await.ok().flatten()?;
     let mut value = HeaderValue::from_str(&found).ok()?;
     value.set_sensitive(true);

@@ -11,7 +11,7 @@ use axum::response::{IntoResponse as _, Response};
 use http::{HeaderValue, Method, Request, StatusCode, header};
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use tokio::io::{AsyncRead, AsyncWrite};
+use skep_client::Io;
 
 use crate::access::Access;
 use crate::dashboard::Dashboard;
@@ -27,10 +27,7 @@ const REQUEST_HEAD_TIMEOUT: Duration = Duration::from_secs(20);
 
 impl Dashboard {
     /// Answers the requests of one connection.
-    pub async fn connection<I>(self, io: I, from: IpAddr)
-    where
-        I: AsyncRead + AsyncWrite + Send + Unpin + 'static,
-    {
+    pub async fn connection(self, io: Box<dyn Io>, from: IpAddr) {
         let service = hyper::service::service_fn(move |request: Request<Incoming>| {
             let dashboard = self.clone();
             async move {

@@ -149,7 +149,7 @@ pub(crate) fn deploy(client: Client, request: StackRequest, config: CallerConfig
     let (sender, receiver) = unbounded_channel();
     let text = request.text(&config);
     // It runs to completion, even if the page is closed meanwhile.
-    let work = tokio::spawn(async move {
+    let work = skep_async::spawn(async move {
         text.deploy(client.another(), sender).await?;
         save_file(&client, &request).await
     });

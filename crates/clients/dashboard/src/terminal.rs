@@ -140,7 +140,7 @@ pub(crate) async fn run(
     if let ShellPid::Known(number) = *number.lock()
         && !ended.load(Ordering::Relaxed)
     {
-        tokio::spawn(async move { hang_up(&client, &request, number).await });
+        skep_async::spawn(async move { hang_up(&client, &request, number).await });
     }
 }
 

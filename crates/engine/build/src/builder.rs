@@ -139,7 +139,7 @@ impl Builder {
         let cache = self.cache.clone();
         let collects_garbage = self.engine.config().image_gc;
         // The result does not wait for it.
-        tokio::task::spawn_blocking(move || {
+        skep_async::spawn_blocking(move || {
             if collects_garbage {
                 cache.remove_superseded();
             }

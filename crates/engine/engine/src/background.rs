@@ -2,6 +2,7 @@
 
 use std::fs::File;
 
+use skep_async::boxed;
 use skep_objects::ErrorKind;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -34,7 +35,7 @@ impl Background {
     /// Spawns a task that may be cancelled when the daemon exits.
     pub(crate) fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
         let work = self.stopping.clone().run_until_cancelled_owned(work);
-        self.tasks.spawn(work);
+        self.tasks.spawn(boxed(work));
     }
 }
 
@@ -42,7 +43,7 @@ impl Background {
 pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T> {
-    let done = tokio::task::spawn_blocking(work).await;
+    let done = skep_async::spawn_blocking(work).await;
     done.map_err(|error| EngineError::refused(ErrorKind::Internal, error.to_string()))
 }
 

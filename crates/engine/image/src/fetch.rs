@@ -329,7 +329,7 @@ async fn hash_of_file(path: PathBuf) -> Result<(Sha256, u64), ImageError> {
             Err(error) => Err(ImageError::io("open", path)(error)),
         }
     };
-    tokio::task::spawn_blocking(work)
+    skep_async::spawn_blocking(work)
         .await
         .map_err(|_| ImageError::Interrupted)?
 }

@@ -109,7 +109,7 @@ impl GrowingFile {
                 let mut part = vec![0; usize::try_from(length).map_err(io::Error::other)?];
                 file.read_exact_at(&mut part, sent).map(|()| part)
             };
-            let part = tokio::task::spawn_blocking(read).await;
+            let part = skep_async::spawn_blocking(read).await;
             let part = part.map_err(io::Error::other)??;
             Ok(Some((part.into(), (growth, sent + length))))
         })
@@ -127,7 +127,7 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         let (sender, growing) = growing_file();
         let late = growing.clone();
-        let reader = tokio::spawn(read(growing));
+        let reader = skep_async::spawn(read(growing));
         let mut writer = sender.writer(file.reopen().unwrap(), &file);
         let mut all = Vec::new();
         for (letter, length) in [(b'a', 1), (b'b', 70_000), (b'c', 3 << 20)] {

@@ -25,7 +25,7 @@ impl Images {
         let turn = self.lock_of(id).lock_owned().await;
         let (images, id) = (self.clone(), id.to_owned());
         // It outlives a caller that gives up. Otherwise each retry would begin again, beside the abandoned work.
-        let packing = tokio::spawn(async move {
+        let packing = skep_async::spawn(async move {
             let _turn = turn;
             images.pack(&id).await
         });

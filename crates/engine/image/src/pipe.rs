@@ -33,7 +33,7 @@ impl Pipe {
     ) -> io::Result<Self> {
         let (from, to) = io::pipe()?;
         let (tell, outcome) = mpsc::channel();
-        tokio::task::spawn_blocking(move || {
+        skep_async::spawn_blocking(move || {
             // A reader that is gone needs no outcome.
             let _ = tell.send(write(to));
         });
@@ -73,7 +73,7 @@ where
     let (near, far) = io::pipe()?;
     let from = pipe::Receiver::from_owned_fd(near.into())?;
     let (tell, outcome) = oneshot::channel();
-    tokio::task::spawn_blocking(move || {
+    skep_async::spawn_blocking(move || {
         let written = write(far);
         if let Err(error) = &written {
             // A reader that went away is the usual reason.
@@ -149,7 +149,7 @@ mod tests {
     async fn what_broke_off_does_not_read_as_whole() {
         let write = |mut to: PipeWriter| to.write_all(b"half").and(Err(io::Error::other("gone")));
         let mut pipe = Pipe::fill(write).unwrap();
-        let read = tokio::task::spawn_blocking(move || {
+        let read = skep_async::spawn_blocking(move || {
             let mut all = Vec::new();
             (pipe.read_to_end(&mut all).unwrap_err().to_string(), all)
         });

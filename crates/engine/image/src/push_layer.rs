@@ -143,7 +143,7 @@ impl Images {
         let work = move || {
             span.in_scope(|| images.compress(plain, &id, &compressing_progress, turn, growth))
         };
-        let compressing = tokio::task::spawn_blocking(work);
+        let compressing = skep_async::spawn_blocking(work);
         let file = FileUpload {
             content: FileContent::Growing(growing),
             name,

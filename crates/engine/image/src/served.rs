@@ -88,7 +88,7 @@ fn read_file(file: Arc<File>, part: Range<u64>) -> impl Stream<Item = io::Result
             let mut bytes = vec![0; usize::try_from(length).map_err(io::Error::other)?];
             from.read_exact_at(&mut bytes, at).map(|()| bytes)
         };
-        let bytes = tokio::task::spawn_blocking(read).await;
+        let bytes = skep_async::spawn_blocking(read).await;
         let bytes = bytes.map_err(io::Error::other)??;
         let rest = part.start + length..part.end;
         Ok(Some((Bytes::from(bytes), (file, rest))))

@@ -147,7 +147,7 @@ impl Images {
         work: impl FnOnce(&Self) -> Result<T, ImageError> + Send + 'static,
     ) -> Result<T, ImageError> {
         let images = self.clone();
-        let done = tokio::task::spawn_blocking(move || work(&images)).await;
+        let done = skep_async::spawn_blocking(move || work(&images)).await;
         done.map_err(|_| ImageError::Interrupted)?
     }
 

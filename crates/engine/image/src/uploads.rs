@@ -157,7 +157,7 @@ impl Images {
                 .keep_pushed_blob(&repository, &digest, is_reserved)
                 .map(drop)
         };
-        let kept = tokio::task::spawn_blocking(keep).await;
+        let kept = skep_async::spawn_blocking(keep).await;
         Ok(kept.map_err(|_| ImageError::Interrupted)??)
     }
 
@@ -240,6 +240,6 @@ async fn read_state(path: PathBuf) -> Result<UploadState, ImageError> {
         let bytes = io::copy(&mut file, &mut hash).map_err(ImageError::io("read", path))?;
         Ok(UploadState { hash, bytes })
     };
-    let read = tokio::task::spawn_blocking(read).await;
+    let read = skep_async::spawn_blocking(read).await;
     read.map_err(|_| ImageError::Interrupted)?
 }

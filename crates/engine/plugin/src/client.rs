@@ -5,7 +5,7 @@ use std::time::Duration;
 use reqwest::Response;
 use reqwest::header::{ACCEPT, CONTENT_TYPE};
 use serde::Deserialize;
-use skep_backoff::Backoff;
+use skep_async::Backoff;
 use skep_objects::api::decode::from_json;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use skep_backoff::Backoff;
+use skep_async::{Backoff, boxed};
 use skep_objects::reference::Reference;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
@@ -201,11 +201,11 @@ impl Plugins {
                 continue;
             };
             if plugin.capabilities().is_empty() {
-                asked.spawn(async move {
+                asked.spawn(boxed(async move {
                     if let Err(error) = plugin.activate(plugin.glance()).await {
                         tracing::debug!(%error, "plugin is not responding");
                     }
-                });
+                }));
             }
         }
         let is_news = !asked.is_empty();

@@ -132,7 +132,7 @@ async fn a_plugin_that_hangs_holds_up_its_own_calls_only_and_not_for_ever() {
     let plugins = plugins(dir.path(), 0);
     let hanging = plugins.get("hangs", Capability::Volume).await.unwrap();
     let limit = Duration::from_millis(300);
-    let call = tokio::spawn(async move {
+    let call = skep_async::spawn(async move {
         let call = hanging.call::<serde_json::Value>("VolumeDriver.List", &(), limit);
         call.await
     });
@@ -153,7 +153,7 @@ async fn who_needs_a_plugin_waits_for_its_start_and_others_fail_at_once() {
     let missing = plugins.get("late", Capability::Volume).await.unwrap_err();
     assert_eq!(missing, PluginError::NotFound("late".to_owned()));
     let waiting = plugins.clone();
-    let waiting = tokio::spawn(async move { VolumeDriver::wait_for(&waiting, "late").await });
+    let waiting = skep_async::spawn(async move { VolumeDriver::wait_for(&waiting, "late").await });
     tokio::task::yield_now().await;
     let _asked = serve(&dir.path().join("late.sock"), |_, _| {
         ok(r#"{"Implements":["VolumeDriver"]}"#)

@@ -9,6 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use skep_client::Io;
 use skep_dashboard::oidc::{OidcError, Provider};
 use skep_dashboard::{AUDIT_FILE, Audit, Dashboard, Login, Team, TrustedProxies};
 use skep_image::Proxies;
@@ -16,7 +17,7 @@ use skep_node::SwarmNode;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-use super::https::{self, Io, Security};
+use super::https::{self, Security};
 use super::tls::TlsError;
 use crate::http::{Api, server};
 use crate::settings::config::{Config, DashboardConfig, ProviderConfig};
@@ -75,7 +76,7 @@ pub async fn spawn(
     let proxies = TrustedProxies::new(settings.proxies);
     let dashboard = Dashboard::of_team(team.clone(), sign_in, Some(audit), proxies);
     let api = api.clone();
-    tokio::spawn(stop.run_until_cancelled_owned(async move {
+    skep_async::spawn(stop.run_until_cancelled_owned(async move {
         await_manager_and_users(&api, &team, address, has_domain).await;
         let serve_proxy = async {
             if has_domain {

@@ -4,9 +4,9 @@ use std::path::Path;
 
 use skep_adopt::DockerPaths;
 use skep_adopt::error::Result;
+use skep_async::spawn_blocking;
 use skep_engine::EngineConfig;
 use skep_supervisor::{ServiceError, supervise};
-use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;
 
 use crate::http::Api;
@@ -36,7 +36,7 @@ pub fn spawn(all: Vec<DockerPaths>, api: &Api, stop: &CancellationToken) {
     for paths in all {
         let (engine, stop) = (api.engine.clone(), stop.clone());
         let status = api.facts.supervisor.register("links at Docker's paths");
-        tokio::spawn(stop.clone().run_until_cancelled_owned(async move {
+        skep_async::spawn(stop.clone().run_until_cancelled_owned(async move {
             supervise(&status, &stop, || follow(&paths, &engine, &status)).await;
         }));
     }

@@ -79,7 +79,7 @@ pub fn in_swarm(setup: &Setup, config: &Config) -> Features {
 /// Starts the services that live as long as the daemon. The result ends after `stop`, when backups have run their hooks.
 pub fn spawn(api: &Arc<Api>, stop: &CancellationToken) -> tokio::task::JoinHandle<()> {
     let (own, stop_images) = (api.clone(), stop.clone());
-    tokio::spawn(stop.clone().run_until_cancelled_owned(async move {
+    skep_async::spawn(stop.clone().run_until_cancelled_owned(async move {
         let (client, status) = (
             server::client(&own),
             own.facts.supervisor.register("image replication"),

@@ -23,7 +23,7 @@ pub async fn trim_when_idle() {
         let works = cpu_time().saturating_sub(before) > BUSY_CPU_TIME;
         if !works && (worked || before.saturating_sub(trimmed) > ACCUMULATED_CPU_TIME) {
             // It waits for the locks of all threads' heaps.
-            let _ = tokio::task::spawn_blocking(skep_runtime::trim_heap).await;
+            let _ = skep_async::spawn_blocking(skep_runtime::trim_heap).await;
             trimmed = cpu_time();
         }
         worked = works;

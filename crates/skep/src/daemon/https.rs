@@ -7,10 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rustls::ServerConfig;
+use skep_client::Io;
 use skep_image::SwarmIdentity;
 use skep_node::SwarmNode;
 use skep_rpc::{Credentials, optional_node_verifier};
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
@@ -43,10 +43,6 @@ pub struct Client {
     /// The id of the node that it is, if it is one of this swarm.
     pub node: Option<String>,
 }
-
-/// A connection, with TLS or without.
-pub trait Io: AsyncRead + AsyncWrite + Send + Unpin {}
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Io for T {}
 
 impl Security {
     /// With a certificate and its key from files.
@@ -105,7 +101,7 @@ impl Security {
             };
             let cluster = of_node.as_ref().map(|(credentials, _)| credentials.clone());
             let answer = answer.clone();
-            tokio::spawn(async move {
+            skep_async::spawn(async move {
                 let mut client = Client {
                     address: peer.ip().to_canonical(),
                     node: None,

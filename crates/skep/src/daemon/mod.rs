@@ -242,9 +242,9 @@ async fn daemon(
         swarm: swarm.clone(),
         facts,
     };
-    let plugins_metrics = tokio::spawn(metrics::plugins::serve(metrics.clone(), stop.clone()));
+    let plugins_metrics = skep_async::spawn(metrics::plugins::serve(metrics.clone(), stop.clone()));
     let metrics = metrics::spawn(&config, metrics, stop.clone()).await;
-    let heap = tokio::spawn(heap::trim_when_idle());
+    let heap = skep_async::spawn(heap::trim_when_idle());
     notify::ready();
     let watchdog = notify::spawn_watchdog(engine.clone());
     tracing::info!(
@@ -315,7 +315,7 @@ fn log_settings(config: &Config) {
 fn record_usage(config: &Config, api: &Api, stop: CancellationToken) {
     let (history, engine) = (api.usage_history.clone(), api.engine.clone());
     let data_root = config.engine.data_root.clone();
-    tokio::spawn(stop.run_until_cancelled_owned(async move {
+    skep_async::spawn(stop.run_until_cancelled_owned(async move {
         history.record(engine, &data_root).await;
     }));
 }

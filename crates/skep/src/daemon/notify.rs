@@ -20,7 +20,7 @@ pub fn stopping(within: Duration) {
 /// Sends a keep-alive three times per watchdog interval. If the engine does not respond, none is sent and systemd
 /// restarts the daemon; its containers keep running.
 pub fn spawn_watchdog(engine: Engine) -> JoinHandle<()> {
-    tokio::spawn(async move {
+    skep_async::spawn(async move {
         let Some(period) = watchdog_period() else {
             return;
         };
@@ -29,7 +29,7 @@ pub fn spawn_watchdog(engine: Engine) -> JoinHandle<()> {
             ticks.tick().await;
             let engine = engine.clone();
             // It asks for what every request needs.
-            let answer = tokio::task::spawn_blocking(move || engine.describe());
+            let answer = skep_async::spawn_blocking(move || engine.describe());
             if answer.await.is_ok() {
                 send("WATCHDOG=1");
             }

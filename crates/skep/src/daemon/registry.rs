@@ -11,13 +11,14 @@ use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use skep_api::upload::Upload;
+use skep_client::Io;
 use skep_dashboard::{ApiAuth, Team};
 use skep_distribution::{RegistryEndpoint, RegistryReplicas, SwarmTags};
 use skep_node::SwarmNode;
 use skep_registry::Registry;
 use tokio_util::sync::CancellationToken;
 
-use super::https::{self, Io, Security};
+use super::https::{self, Security};
 use super::tls::TlsError;
 use crate::http::{Api, server};
 use crate::settings::config::{Config, OwnRegistryConfig};
@@ -74,7 +75,7 @@ pub async fn spawn(
     ));
     let (api, node) = (api.clone(), node.clone());
     let data_root = config.engine.data_root.clone();
-    tokio::spawn(stop.clone().run_until_cancelled_owned(async move {
+    skep_async::spawn(stop.clone().run_until_cancelled_owned(async move {
         // Only managers know the swarm's users.
         while api.manager().is_err() {
             tokio::time::sleep(RETRY_PAUSE).await;

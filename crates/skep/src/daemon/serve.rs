@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rustls::pki_types::CertificateDer;
+use skep_async::boxed;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
@@ -41,7 +42,12 @@ impl Server {
             if let Listener::Unix(_, Some(path)) = &listener {
                 files.push((path.clone(), inode(path)));
             }
-            tasks.spawn(accept(listener, api.clone(), tasks.clone(), stop.clone()));
+            tasks.spawn(boxed(accept(
+                listener,
+                api.clone(),
+                tasks.clone(),
+                stop.clone(),
+            )));
         }
         tasks.close();
         Self { tasks, files }
@@ -89,7 +95,7 @@ async fn accept_one(
         Listener::Unix(socket, _) => {
             let (io, _) = socket.accept().await?;
             let client = ClientSocket::local(&io).ok();
-            tasks.spawn(server::connection(api, io, client, stop));
+            tasks.spawn(boxed(server::connection(api, Box::new(io), client, stop)));
         }
         Listener::Tcp(socket, tls) => {
             let (io, peer) = socket.accept().await?;
@@ -101,18 +107,18 @@ async fn accept_one(
             rustix::net::sockopt::set_tcp_keepintvl(&io, KEEP_ALIVE_PERIOD)?;
             let client = ClientSocket::remote(&io).ok();
             match tls.clone() {
-                None => drop(tasks.spawn(server::connection(api, io, client, stop))),
-                Some(Tls(acceptor)) => drop(tasks.spawn(async move {
+                None => drop(tasks.spawn(boxed(server::connection(api, Box::new(io), client, stop)))),
+                Some(Tls(acceptor)) => drop(tasks.spawn(boxed(async move {
                     match tokio::time::timeout(HANDSHAKE_TIMEOUT, acceptor.accept(io)).await {
                         Ok(Ok(io)) => {
                             let user = user_of(io.get_ref().1.peer_certificates());
                             let client = client.map(|client| client.with_user(user));
-                            server::connection(api, io, client, stop).await;
+                            server::connection(api, Box::new(io), client, stop).await;
                         }
                         Ok(Err(error)) => tracing::info!(%peer, %error, "TLS handshake with a client of the API failed"),
                         Err(_) => tracing::info!(%peer, "TLS handshake with a client of the API timed out"),
                     }
-                })),
+                }))),
             }
         }
     }

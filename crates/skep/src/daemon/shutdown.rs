@@ -28,7 +28,7 @@ pub async fn stop_users_of_replicated(engine: &skep_engine::Engine) {
 }
 
 async fn host_ends() -> bool {
-    match tokio::task::spawn_blocking(skep_runtime::host_end::is_near).await {
+    match skep_async::spawn_blocking(skep_runtime::host_end::is_near).await {
         Ok(Ok(is_near)) => is_near,
         Ok(Err(error)) => {
             tracing::warn!(%error, "cannot find out whether the host is shutting down; containers keep running");

@@ -36,7 +36,7 @@ pub fn respond(mut call: Call, mut attached: AttachedStreams) -> Response {
     // Behind a tunnel, only the end of its input shows that a terminal was closed.
     let ends_with_input = call.query.flag("hangUp") && attached.tty && attached.input.is_some();
     let socket = call.request.extensions().get::<ClientSocket>().cloned();
-    tokio::spawn(async move {
+    skep_async::spawn(async move {
         match upgrade.await {
             Ok(connection) => {
                 let connection = TokioIo::new(connection);
@@ -51,7 +51,7 @@ pub fn respond(mut call: Call, mut attached: AttachedStreams) -> Response {
 /// Connects the client with another stream, in both directions.
 pub fn relay(mut call: Call, other: impl skep_client::Io + 'static) -> Response {
     let upgrade = hyper::upgrade::on(&mut call.request);
-    tokio::spawn(async move {
+    skep_async::spawn(async move {
         if let Ok(client) = upgrade.await {
             skep_client::relay(TokioIo::new(client), other).await;
         }

@@ -41,5 +41,5 @@ impl Entry {
 pub async fn record(data_root: &Path, (who, from): (String, String), what: String, result: String) {
     let log = Audit::at(&data_root.join(AUDIT_FILE));
     // It logs its own errors.
-    let _ = tokio::task::spawn_blocking(move || log.record(&who, &from, &what, &result)).await;
+    let _ = skep_async::spawn_blocking(move || log.record(&who, &from, &what, &result)).await;
 }

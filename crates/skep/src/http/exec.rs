@@ -47,7 +47,7 @@ async fn start(mut call: Call, id: &str) -> Result<Response> {
                 })
                 .boxed();
             let (engine, id) = (call.api.engine.clone(), id.to_owned());
-            tokio::spawn(async move {
+            skep_async::spawn(async move {
                 // The output is dropped when it has ended, or the client is gone.
                 let _ = closed.await;
                 engine.exec_hang_up(&id).await;

@@ -37,6 +37,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
+use futures::future::BoxFuture;
 use http::{Method, Request, StatusCode, header::HeaderValue};
 use skep_api::ApiError;
 use skep_api::{Daemon, Feature, Route, error, query, tunnel, upload};
@@ -71,7 +72,9 @@ impl std::ops::Deref for Api {
 }
 
 /// Answers one request. Whatever is logged meanwhile has the request's span.
-pub async fn serve(api: Arc<Api>, request: Request<upload::Upload>) -> Response {
+///
+/// The future is boxed, because otherwise rustc checks all handlers for `Send` again at each of its uses in hyper.
+pub fn serve(api: Arc<Api>, request: Request<upload::Upload>) -> BoxFuture<'static, Response> {
     static COUNT: AtomicU64 = AtomicU64::new(0);
     let span = tracing::info_span!(
         "request",
@@ -80,7 +83,7 @@ pub async fn serve(api: Arc<Api>, request: Request<upload::Upload>) -> Response 
         // Without its query, which may have secrets in it: the arguments of a build.
         http.path = %request.uri().path(),
     );
-    answer(api, request).instrument(span).await
+    Box::pin(answer(api, request).instrument(span))
 }
 
 async fn answer(api: Arc<Api>, request: Request<upload::Upload>) -> Response {

@@ -36,7 +36,7 @@ pub async fn to_container(call: Call, id: &str) -> Result<Response> {
                 .run(|| connect(port.get()))
                 .map_err(io::Error::other)?
         };
-        tokio::net::TcpStream::from_std(tokio::task::spawn_blocking(connect).await??)
+        tokio::net::TcpStream::from_std(skep_async::spawn_blocking(connect).await??)
     };
     match connected.await {
         Ok(stream) => Ok(attach::relay(call, stream)),

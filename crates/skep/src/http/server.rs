@@ -9,8 +9,7 @@ use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto;
-use skep_client::{Client, Dialer, Endpoint};
-use tokio::io::{AsyncRead, AsyncWrite};
+use skep_client::{Client, Dialer, Endpoint, Io};
 use tokio_util::sync::CancellationToken;
 
 use super::call::{self, Response};
@@ -24,14 +23,12 @@ use super::{Api, legacy};
 const LAST_ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Answers the requests of one connection. Ends when the client has, or soon after `stop`.
-pub async fn connection<I>(
+pub async fn connection(
     api: Arc<Api>,
-    io: I,
+    io: Box<dyn Io>,
     socket: Option<ClientSocket>,
     stop: CancellationToken,
-) where
-    I: AsyncRead + AsyncWrite + Send + Unpin + 'static,
-{
+) {
     let io = match legacy::Client::accept(Targets::new(io)).await {
         Ok(Some(io)) => io,
         // The client disconnected without sending anything.
@@ -80,7 +77,12 @@ pub fn dial(api: Arc<Api>) -> tokio::io::DuplexStream {
 pub fn dial_for(api: Arc<Api>, client: Option<ClientSocket>) -> tokio::io::DuplexStream {
     let (ours, theirs) = tokio::io::duplex(64 << 10);
     // It ends with its other end.
-    tokio::spawn(connection(api, theirs, client, CancellationToken::new()));
+    skep_async::spawn(connection(
+        api,
+        Box::new(theirs),
+        client,
+        CancellationToken::new(),
+    ));
     ours
 }
 
@@ -96,7 +98,7 @@ async fn answer_to_the_end(api: Arc<Api>, request: Request<Upload>) -> Response 
     if request.method() == Method::GET || request.method() == Method::HEAD {
         return super::serve(api, request).await;
     }
-    match tokio::spawn(super::serve(api, request)).await {
+    match skep_async::spawn(super::serve(api, request)).await {
         Ok(response) => response,
         Err(error) => {
             tracing::error!(%error, "request handler panicked");

@@ -112,7 +112,7 @@ mod tests {
     async fn a_client_is_gone_when_it_neither_sends_nor_reads() {
         let (mut client, server) = UnixStream::pair().expect("a pair");
         let socket = ClientSocket::local(&server).expect("a descriptor");
-        let mut gone = tokio::spawn(async move { socket.hung_up().await });
+        let mut gone = skep_async::spawn(async move { socket.hung_up().await });
         client.write_all(b"input").await.expect("sent");
         client.shutdown().await.expect("half closed");
         let early = tokio::time::timeout(Duration::from_millis(50), &mut gone).await;

@@ -248,7 +248,7 @@ mod tests {
     async fn check(sent: &[u8], piece: usize, expect: &[u8]) {
         let (mut client, server) = tokio::io::duplex(1 << 16);
         let sent = sent.to_vec();
-        let pieces = tokio::spawn(async move {
+        let pieces = skep_async::spawn(async move {
             for part in sent.chunks(piece) {
                 client.write_all(part).await.expect("sent");
                 tokio::task::yield_now().await;

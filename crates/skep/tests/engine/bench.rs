@@ -76,7 +76,7 @@ impl Bench {
         let dir = EngineDirectory::new().unwrap();
         let engine = Engine::open(config(&dir, bridge.clone())).await.unwrap();
         let images = engine.images().clone();
-        tokio::task::spawn_blocking(move || {
+        skep_async::spawn_blocking(move || {
             let name = "busybox:latest".parse().unwrap();
             images
                 .import(&busybox()[..], Some(&name), &ImportOptions::default())

@@ -275,7 +275,7 @@ async fn lists_name_an_image_only_while_the_name_means_it() {
     let (name, old) = image().await;
     assert_eq!(name, "busybox");
     let images = bench.engine.images().clone();
-    let newer = tokio::task::spawn_blocking(move || {
+    let newer = skep_async::spawn_blocking(move || {
         let name = "busybox:latest".parse().unwrap();
         images.import(&busybox()[..], Some(&name), &ImportOptions::default())
     });

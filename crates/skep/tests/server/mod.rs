@@ -158,7 +158,7 @@ async fn credentials_go_in_and_never_out() {
     let (mut sender, connection) = hyper::client::conn::http1::handshake(io)
         .await
         .expect("a connection");
-    tokio::spawn(connection);
+    skep_async::spawn(connection);
     let request = Request::post("/services/create")
         .header("host", "d")
         .header("content-type", "application/json")
@@ -264,7 +264,7 @@ async fn a_connection_serves_one_request_after_the_other() {
     let (mut sender, connection) = hyper::client::conn::http1::handshake(io)
         .await
         .expect("a connection");
-    tokio::spawn(connection);
+    skep_async::spawn(connection);
     for path in ["/version", "/info", "/containers/json?all=1"] {
         let request = Request::get(path)
             .header("host", "d")

@@ -108,7 +108,12 @@ impl TestServer {
     pub fn connect(&self) -> UnixStream {
         let (ours, theirs) = UnixStream::pair().expect("a socket");
         let stop = CancellationToken::new();
-        tokio::spawn(server::connection(self.api.clone(), theirs, None, stop));
+        skep_async::spawn(server::connection(
+            self.api.clone(),
+            Box::new(theirs),
+            None,
+            stop,
+        ));
         ours
     }
 
@@ -117,7 +122,7 @@ impl TestServer {
         let (mut sender, connection) = hyper::client::conn::http1::handshake(io)
             .await
             .expect("a connection");
-        tokio::spawn(connection);
+        skep_async::spawn(connection);
         let path = path
             .replace('{', "%7B")
             .replace('}', "%7D")

@@ -164,7 +164,7 @@ impl DiskWriter {
             saved: Arc::new(Mutex::new(saved)),
             changed: Arc::default(),
         };
-        let handle = tokio::spawn(writer.clone().run(path, stop, supervisor));
+        let handle = skep_async::spawn(writer.clone().run(path, stop, supervisor));
         (writer, handle)
     }
 
@@ -206,7 +206,7 @@ impl DiskWriter {
             }
             let saved = self.lock().clone();
             let path = path.clone();
-            let mut writing = tokio::task::spawn_blocking(move || save(&path, &saved));
+            let mut writing = skep_async::spawn_blocking(move || save(&path, &saved));
             let written = match tokio::time::timeout(STALL_TIMEOUT, &mut writing).await {
                 Ok(written) => written,
                 Err(_) => {

@@ -145,7 +145,7 @@ mod tests {
     async fn a_running_task_is_held_until_it_is_drained() {
         let gate = DrainGate::new(Duration::from_secs(5));
         gate.set_authority(DrainAuthority::Connected);
-        let waiter = tokio::spawn({
+        let waiter = skep_async::spawn({
             let gate = gate.clone();
             async move { gate.pass(&task(), TaskState::Running).await }
         });
@@ -181,7 +181,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_task_is_held_while_the_managers_change() {
         let gate = DrainGate::new(Duration::from_secs(5));
-        let waiter = tokio::spawn({
+        let waiter = skep_async::spawn({
             let gate = gate.clone();
             async move { gate.pass(&task(), TaskState::Running).await }
         });
@@ -211,7 +211,7 @@ mod tests {
         let gate = DrainGate::new(Duration::from_secs(5));
         gate.set_authority(DrainAuthority::Connected);
         let mut told = gate.subscribe();
-        let waiter = tokio::spawn({
+        let waiter = skep_async::spawn({
             let gate = gate.clone();
             async move { gate.withdraw(&[&task()]).await }
         });

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures::{StreamExt as _, stream};
 use parking_lot::Mutex;
+use skep_async::boxed;
 use skep_objects::swarmkit::{HeartbeatRequest, HeartbeatResponse};
 use skep_objects::timestamp;
 use skep_rpc::skep_v1::liveness_client::LivenessClient;
@@ -36,7 +37,10 @@ pub(crate) async fn send(
 }
 
 async fn hangs(daemon: Handle) {
-    while timeout(HANG_TIMEOUT, daemon.spawn(async {})).await.is_ok() {
+    while timeout(HANG_TIMEOUT, daemon.spawn(boxed(async {})))
+        .await
+        .is_ok()
+    {
         sleep(HANG_TIMEOUT).await;
     }
 }

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use skep_async::boxed;
 use skep_async_trait::async_trait;
 use skep_objects::skep_v1::{EngineAttendance, EngineRequest, HostLoad, TunnelPart};
 use skep_rpc::{Backoff, skep_v1::engines_client::EnginesClient};
@@ -94,7 +95,7 @@ async fn stream(
                 backoff.reset();
                 if tunnels.len() < MAX_TUNNELS && let Some(io) = engine.connect() {
                     let client = EnginesClient::new(channel.clone());
-                    tunnels.spawn(serve(client, session_id.to_owned(), id, io));
+                    tunnels.spawn(boxed(serve(client, session_id.to_owned(), id, io)));
                 }
             }
             Some(_) = tunnels.join_next() => {}
@@ -118,7 +119,7 @@ async fn send_loads(engine: &dyn HostEngine, stream: &mpsc::Sender<EngineAttenda
 }
 
 /// Opens a tunnel, and carries bytes until either side ends.
-async fn serve(mut client: EnginesClient<Channel>, session_id: String, id: u64, io: DuplexStream) {
+async fn serve(mut client: EnginesClient, session_id: String, id: u64, io: DuplexStream) {
     let (parts, outgoing) = mpsc::channel(8);
     let first = TunnelPart {
         session_id,

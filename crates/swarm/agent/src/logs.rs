@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
+use skep_async::boxed;
 use skep_objects::swarmkit::{
     ListenSubscriptionsRequest, LogContext, LogMessage, LogSelector, PublishLogsMessage,
     SubscriptionMessage, Task,
@@ -65,7 +66,7 @@ async fn listen(
                 }
                 if let std::collections::btree_map::Entry::Vacant(entry) = open.entry(id) {
                     let publish = publish(channel.clone(), Arc::clone(worker), message);
-                    entry.insert(running.spawn(publish));
+                    entry.insert(running.spawn(boxed(publish)));
                 }
             }
             Some(_) = running.join_next() => {}
@@ -103,7 +104,12 @@ async fn read_tasks(
         changed.borrow_and_update();
         for (task, controller) in worker.tasks().await {
             if is_selected(&selector, &task) && known.insert(task.id.clone()) {
-                readers.spawn(read_task(task, controller, wanted.clone(), lines.clone()));
+                readers.spawn(boxed(read_task(
+                    task,
+                    controller,
+                    wanted.clone(),
+                    lines.clone(),
+                )));
             }
         }
         if !options.follow {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use skep_async::boxed;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
@@ -93,7 +94,7 @@ impl NodePort {
             tokio::select! {
                 accepted = listener.accept() => match accepted {
                     Ok((stream, _)) if connections.len() < MAX_CONNECTIONS => {
-                        connections.spawn(Arc::clone(&self).take(stream, accept.clone()));
+                        connections.spawn(boxed(Arc::clone(&self).take(stream, accept.clone())));
                     }
                     Ok(_) => {}
                     Err(error) => {

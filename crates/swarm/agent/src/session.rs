@@ -5,6 +5,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use skep_async::boxed;
+use skep_grpc::Streaming;
 use skep_objects::swarmkit::assignments_message::Type;
 use skep_objects::swarmkit::update_task_status_request::TaskStatusUpdate;
 use skep_objects::swarmkit::{
@@ -15,7 +17,7 @@ use skep_rpc::{CALL_TIMEOUT, swarmkit::dispatcher_client::DispatcherClient};
 use tokio::runtime::Handle;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::transport::Channel;
-use tonic::{Code, Request, Status, Streaming};
+use tonic::{Code, Request, Status};
 use tracing::{debug, warn};
 
 use crate::drain::DrainAuthority;
@@ -81,7 +83,7 @@ impl Session {
         let (stream, first) = started.map_err(|_| SessionError::StartTimeout)??;
         let id = first.session_id.clone();
         let heartbeats = heartbeats::send(channel.clone(), id.clone(), period, Handle::current());
-        let heartbeats = AbortOnDropHandle::new(runtime.spawn(heartbeats));
+        let heartbeats = AbortOnDropHandle::new(runtime.spawn(boxed(heartbeats)));
         Ok((
             Self {
                 channel,
@@ -183,7 +185,7 @@ async fn bounded<T>(
 
 /// Applies assignments. If a message is missing, opens the stream again.
 async fn assignments(
-    mut client: DispatcherClient<Channel>,
+    mut client: DispatcherClient,
     session_id: &str,
     worker: &Worker,
 ) -> SessionError {
@@ -214,11 +216,7 @@ async fn assignments(
 }
 
 /// Sends statuses, as many in one call as are available.
-async fn statuses(
-    mut client: DispatcherClient<Channel>,
-    session_id: &str,
-    worker: &Worker,
-) -> SessionError {
+async fn statuses(mut client: DispatcherClient, session_id: &str, worker: &Worker) -> SessionError {
     let reporter = &worker.shared().reporter;
     loop {
         let batch = reporter.take(MAX_STATUSES_PER_CALL).await;
@@ -251,7 +249,7 @@ async fn statuses(
 
 /// Reports the cluster volumes that this node has released or expanded.
 async fn volume_reports(
-    mut client: DispatcherClient<Channel>,
+    mut client: DispatcherClient,
     session_id: &str,
     worker: &Worker,
 ) -> SessionError {
@@ -273,7 +271,7 @@ async fn volume_reports(
 }
 
 async fn send(
-    client: &mut DispatcherClient<Channel>,
+    client: &mut DispatcherClient,
     session_id: &str,
     updates: Vec<TaskStatusUpdate>,
 ) -> Result<(), Status> {

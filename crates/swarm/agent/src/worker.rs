@@ -112,7 +112,7 @@ impl Worker {
         self.changed.send_modify(|n| *n += 1);
         // A removal takes as long as its container needs to stop, so this does not wait for it.
         for handle in removed {
-            tokio::spawn(handle.remove());
+            skep_async::spawn(handle.remove());
         }
         if is_complete {
             let kept = self.tasks.lock().await.keys().cloned().collect();

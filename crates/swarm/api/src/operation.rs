@@ -57,7 +57,7 @@ impl<E: Into<ApiError> + Send + 'static> Operation<E> {
         let (sender, messages) = unbounded_channel();
         Self {
             messages,
-            task: AbortOnDropHandle::new(tokio::spawn(work(Progress::to(sender)))),
+            task: AbortOnDropHandle::new(skep_async::spawn(work(Progress::to(sender)))),
         }
     }
 

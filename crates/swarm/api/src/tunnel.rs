@@ -11,7 +11,6 @@ use skep_rpc::{
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::transport::Channel;
 
 use crate::error::{ApiError, Result};
 
@@ -19,7 +18,7 @@ use crate::error::{ApiError, Result};
 const MAX_PART_BYTES: usize = 32 << 10;
 const MAX_ANSWER_BYTES: usize = 1 << 20;
 
-fn connect(dialer: &LocalDialer) -> Result<EnginesClient<Channel>> {
+fn connect(dialer: &LocalDialer) -> Result<EnginesClient> {
     let channel = skep_rpc::connect_local(dialer);
     let channel = channel.map_err(|error| SwarmError::from(BootstrapError::from(error)))?;
     Ok(EnginesClient::new(channel).max_decoding_message_size(usize::MAX))
@@ -59,7 +58,7 @@ pub async fn open(dialer: &LocalDialer, node: &str) -> Result<DuplexStream> {
         drop(parts);
         std::future::pending::<()>().await;
     };
-    tokio::spawn(async move {
+    skep_async::spawn(async move {
         let answers = async {
             while let Ok(Some(part)) = answers.message().await {
                 if writer.write_all(&part.data).await.is_err() {
@@ -86,7 +85,7 @@ pub async fn ask(
     let io = open(&dialer, node).await.map_err(|it| it.message)?;
     let handshake = hyper::client::conn::http1::handshake(TokioIo::new(io));
     let (mut sender, connection) = handshake.await.map_err(|it| it.to_string())?;
-    tokio::spawn(connection);
+    skep_async::spawn(connection);
     let request = request
         .header(header::HOST, "node")
         .body(String::new())

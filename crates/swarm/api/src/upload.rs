@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::{HeaderMap, header};
 use hyper::body::{Body, Frame, Incoming, SizeHint};
+use skep_async::boxed;
 use tokio::runtime::Handle;
 
 /// The maximum that is read from a discarded body.
@@ -90,7 +91,7 @@ impl Drop for Upload {
             && !incoming.is_end_stream()
             && !self.held_back
         {
-            self.runtime.spawn(discard(incoming));
+            self.runtime.spawn(boxed(discard(incoming)));
         }
     }
 }

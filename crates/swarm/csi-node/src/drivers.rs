@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use skep_backoff::Backoff;
+use skep_async::{Backoff, boxed};
 use skep_csi::messages::{
     ControllerGetCapabilitiesRequest, NodeGetCapabilitiesRequest, NodeGetCapabilitiesResponse,
     NodeGetInfoRequest, NodeGetInfoResponse,
@@ -105,7 +105,7 @@ impl Drivers {
         let end = Arc::new(stop.clone().drop_guard());
         let places = Places::on_host(&root);
         let follow = follow(sockets, places, plugins.clone(), sender);
-        tokio::spawn(stop.run_until_cancelled_owned(follow));
+        skep_async::spawn(stop.run_until_cancelled_owned(follow));
         Self {
             root: root.into(),
             known,
@@ -260,13 +260,13 @@ async fn follow(folder: PathBuf, places: Places, plugins: Plugins, known: watch:
         for (socket, candidate) in &found {
             if sockets.get(socket) != Some(&candidate.number) {
                 let (socket, candidate) = (socket.clone(), candidate.clone());
-                asked.spawn(async move {
+                asked.spawn(boxed(async move {
                     let number = candidate.number;
                     match introduce(socket.clone(), candidate).await {
                         Some(driver) => DriverEvent::Answers(Arc::new(driver), number),
                         None => DriverEvent::Gone(socket, number),
                     }
-                });
+                }));
             }
         }
         let found = found.into_iter();
@@ -288,10 +288,10 @@ async fn follow(folder: PathBuf, places: Places, plugins: Plugins, known: watch:
                 Ok(DriverEvent::Answers(driver, number)) if sockets.get(&driver.socket) == Some(&number) => {
                     let socket = driver.socket.clone();
                     known.send_modify(|known| drop(known.insert(socket.clone(), driver)));
-                    asked.spawn(async move {
+                    asked.spawn(boxed(async move {
                         wait_for_end(&socket).await;
                         DriverEvent::Gone(socket, number)
-                    });
+                    }));
                 }
                 Ok(DriverEvent::Gone(socket, number)) if sockets.get(&socket) == Some(&number) => {
                     // Should it still be there, it is queried again.

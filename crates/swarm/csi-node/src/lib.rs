@@ -136,7 +136,7 @@ impl NodeVolumes {
         let (wanted, orders) = watch::channel(wanted);
         let (reports, progress) = watch::channel(Progress::default());
         let mounting = Mounting::new(id.to_owned(), self.clone(), orders, reports, record);
-        tokio::spawn(mounting.run());
+        skep_async::spawn(mounting.run());
         Volume {
             driver,
             wanted,

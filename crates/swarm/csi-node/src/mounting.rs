@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use skep_backoff::Backoff;
+use skep_async::Backoff;
 use skep_csi::messages::{
     CapacityRange, NodeExpandVolumeRequest, NodePublishVolumeRequest, NodeRpc,
     NodeStageVolumeRequest, NodeUnpublishVolumeRequest, NodeUnstageVolumeRequest,

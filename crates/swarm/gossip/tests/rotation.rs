@@ -32,7 +32,7 @@ impl Talker {
         };
         let listener = TcpListener::bind((config.address, PORT)).await.unwrap();
         let (hand_on, streams) = mpsc::channel(16);
-        tokio::spawn(async move {
+        skep_async::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
                 if hand_on.send(stream).await.is_err() {
                     return;
@@ -48,7 +48,7 @@ impl Talker {
         };
         let (part, wanted) = watch::channel(first);
         let (tell, news) = mpsc::channel(16);
-        tokio::spawn(member.run(wanted, Some(tell), leave.clone()));
+        skep_async::spawn(member.run(wanted, Some(tell), leave.clone()));
         Talker { part, news }
     }
 

@@ -132,7 +132,7 @@ impl Managers for RealManagers {
                 }
             }
         };
-        let events = tokio::spawn(publish).abort_handle();
+        let events = skep_async::spawn(publish).abort_handle();
         Ok(Arc::new(RealManager {
             manager,
             unlock_key,

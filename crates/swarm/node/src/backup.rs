@@ -110,7 +110,7 @@ impl SwarmNode {
             index,
         };
         // Encrypting a large swarm takes a while.
-        let sealed = tokio::task::spawn_blocking(move || backup::seal(&header, &snapshot, &kek));
+        let sealed = skep_async::spawn_blocking(move || backup::seal(&header, &snapshot, &kek));
         let file = sealed.await.map_err(|e| SwarmError::Ended(e.to_string()))?;
         info!(bytes = file.len(), version = index, "swarm backup created");
         Ok((file, made))

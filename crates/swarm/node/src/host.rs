@@ -58,7 +58,7 @@ impl EngineHost {
     async fn mounted_paths(&self) -> BTreeSet<String> {
         let listing = Arc::clone(&self.listing).lock_owned().await;
         let engine = self.engine.clone();
-        let list = tokio::task::spawn_blocking(move || {
+        let list = skep_async::spawn_blocking(move || {
             let _listing = listing;
             Handle::current().block_on(engine.list(&ListOptions::default()))
         });

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use skep_async::boxed;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
@@ -28,10 +29,10 @@ impl LargestDiskUser {
         if self.running.is_empty() && self.expires.is_none_or(|at| at <= begun) {
             // It may be from an earlier time when the disk was full.
             self.last.clear();
-            self.running.spawn(async move {
+            self.running.spawn(boxed(async move {
                 let user = measure.await;
                 (user, begun + begun.elapsed() * KEEP_FACTOR)
-            });
+            }));
         }
         let ended = timeout(MEASUREMENT_TIMEOUT, self.running.join_next()).await;
         if let Ok(Some(Ok((user, expires)))) = ended {

@@ -57,7 +57,7 @@ impl HostEngine for LocalEngine {
 
     async fn load(&self) -> HostLoad {
         let meter = self.meter.clone();
-        let read = tokio::task::spawn_blocking(move || meter.read());
+        let read = skep_async::spawn_blocking(move || meter.read());
         let mut load = read.await.unwrap_or_default();
         if load.disk_used_bytes > load.disk_bytes / 100 * FULL_PERCENT
             && let Some(engine) = &self.engine

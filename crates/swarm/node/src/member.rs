@@ -53,7 +53,7 @@ impl Member {
             stop: stop.clone(),
             leaves: Arc::clone(&leaves),
         };
-        let handle = tokio::spawn(run.run(entry));
+        let handle = skep_async::spawn(run.run(entry));
         Self {
             settings,
             lacked_address: false,

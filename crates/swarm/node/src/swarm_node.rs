@@ -59,7 +59,7 @@ impl SwarmNode {
         let (sender, settled) = watch::channel(false);
         match &membership {
             MembershipState::Member(member) => {
-                tokio::spawn(settle(member.contact(), config.connect_timeout, sender));
+                skep_async::spawn(settle(member.contact(), config.connect_timeout, sender));
             }
             MembershipState::Inactive | MembershipState::Locked | MembershipState::Broken(..) => {
                 sender.send_replace(true);
@@ -78,9 +78,9 @@ impl SwarmNode {
             inner: Arc::new(inner),
         };
         if node.is_expired() {
-            tokio::spawn(await_clock(Arc::downgrade(&node.inner)));
+            skep_async::spawn(await_clock(Arc::downgrade(&node.inner)));
         }
-        tokio::spawn(watch_addresses(Arc::downgrade(&node.inner), events, stop));
+        skep_async::spawn(watch_addresses(Arc::downgrade(&node.inner), events, stop));
         node
     }
 
@@ -95,7 +95,7 @@ impl SwarmNode {
             _ => return,
         };
         let config = Arc::clone(&self.inner.config);
-        let read = tokio::task::spawn_blocking(move || current_addresses(&config).ok());
+        let read = skep_async::spawn_blocking(move || current_addresses(&config).ok());
         let Ok(Some(addresses)) = read.await else {
             return;
         };
@@ -112,7 +112,7 @@ impl SwarmNode {
         }
         self.replace(membership).await;
         if self.is_expired() {
-            tokio::spawn(await_clock(Arc::downgrade(&self.inner)));
+            skep_async::spawn(await_clock(Arc::downgrade(&self.inner)));
         }
     }
 

@@ -224,7 +224,7 @@ async fn post(
         })?;
     let handshake = hyper::client::conn::http1::handshake(TokioIo::new(io));
     let (mut sender, connection) = handshake.await.map_err(|e| http(e.to_string()))?;
-    let connection = tokio::spawn(connection);
+    let connection = skep_async::spawn(connection);
     let path = uri.path_and_query().map_or("/", |path| path.as_str());
     let request = Request::builder()
         .method(Method::POST)

@@ -11,7 +11,6 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use http::Uri;
-use http::uri::PathAndQuery;
 use hyper_util::rt::TokioIo;
 use rustls::ClientConfig;
 use rustls_pki_types::ServerName;
@@ -67,13 +66,8 @@ where
     M: prost::Message + 'static,
     R: prost::Message + Default + 'static,
 {
-    let path = PathAndQuery::try_from(format!("/{service}/{method}"))
-        .map_err(|error| tonic::Status::internal(error.to_string()))?;
-    let mut client = tonic::client::Grpc::new(channel).max_decoding_message_size(usize::MAX);
-    let not_ready = |error| tonic::Status::unknown(format!("Service was not ready: {error}"));
-    client.ready().await.map_err(not_ready)?;
-    let codec = tonic_prost::ProstCodec::<M, R>::default();
-    client.unary(request, path, codec).await
+    let mut client = skep_grpc::Client::new(channel).max_decoding_message_size(usize::MAX);
+    client.unary(&format!("/{service}/{method}"), request).await
 }
 
 /// Whether the connection was refused, or closed before the request was sent. Even a write can then be repeated.

@@ -60,17 +60,17 @@ pub use node_link::{NodeProtocol, NodeStream, accept_node, node_client_config};
 pub use peer::Peer;
 pub use remotes::Remotes;
 pub use server::{Listener, LocalDialer, MAX_MESSAGE_BYTES, ServerIo};
-pub use skep_backoff::Backoff;
+pub use skep_async::Backoff;
 pub use status::{code_of, kind_of, rpc_text};
 
 /// Clients and servers of SwarmKit's services.
-#[allow(missing_debug_implementations, clippy::all, clippy::too_many_lines)]
+#[allow(missing_debug_implementations, clippy::all)]
 pub mod swarmkit {
     include!("generated/swarmkit.rs");
 }
 
 /// Clients and servers of skep's own services.
-#[allow(missing_debug_implementations, clippy::all, clippy::too_many_lines)]
+#[allow(missing_debug_implementations, clippy::all)]
 pub mod skep_v1 {
     include!("generated/skep_v1.rs");
 }

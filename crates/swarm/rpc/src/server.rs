@@ -89,7 +89,7 @@ impl Listener {
         shutdown: CancellationToken,
     ) -> ReceiverStream<io::Result<ServerIo>> {
         let (sender, receiver) = mpsc::channel(64);
-        tokio::spawn(accept(self, identity, sender, shutdown));
+        skep_async::spawn(accept(self, identity, sender, shutdown));
         ReceiverStream::new(receiver)
     }
 }
@@ -111,7 +111,7 @@ async fn accept(
             accepted = listener.tcp.accept() => match accepted {
                 Ok((stream, addr)) => {
                     let acceptor = TlsAcceptor::from(identity.current().server_config());
-                    tokio::spawn(handshake(acceptor, stream, socket::canonical(addr), sender.clone()));
+                    skep_async::spawn(handshake(acceptor, stream, socket::canonical(addr), sender.clone()));
                 }
                 Err(error) => {
                     // The usual cause is a lack of file descriptors. A pause avoids a busy loop.

@@ -131,7 +131,7 @@ async fn serve_while(
             identity.node_id().to_owned(),
         ))))
         .add_service(CaServer::new(FakeCa(root.cert_pem().to_vec())));
-    tokio::spawn(router.serve_with_incoming(incoming));
+    skep_async::spawn(router.serve_with_incoming(incoming));
     Server {
         addr,
         local,
@@ -214,7 +214,7 @@ async fn a_call_does_not_wait_for_a_leader_that_was_deposed() {
     let follower = serve_while(&root, &follower, link, deposed.clone()).await;
     let manager = identity(&root, "m1", NodeRole::Manager);
     let channel = connect(&follower.addr, &manager).await.unwrap();
-    let asked = tokio::spawn(who_am_i(channel));
+    let asked = skep_async::spawn(who_am_i(channel));
     let (_held, _) = frozen.accept().await.unwrap();
     assert!(!asked.is_finished());
     deposed.cancel();

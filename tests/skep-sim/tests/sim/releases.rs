@@ -1,10 +1,10 @@
 //! Releases of a stack: their order, their failures and their rollbacks.
 
 use skep_objects::ids::new_id;
+use skep_objects::release::State::{self, Failed, Running, Succeeded, Superseded};
+use skep_objects::release::{Condition, Dependencies, Options, RollbackRequest};
 use skep_objects::swarmkit::ServiceSpec;
 use skep_objects::{PRE_DEPLOY_LABEL, SCHEDULE_LABEL, labels};
-use skep_release::State::{self, Failed, Running, Succeeded, Superseded};
-use skep_release::{Condition, Dependencies, Options, RollbackRequest};
 use skep_releases::messages::{Action, Deployment};
 use skep_store::records::Protobuf;
 

@@ -42,7 +42,7 @@ pub(super) async fn serve(listener: UnixListener, driver: NodeDriver) {
             async move { Ok::<_, Infallible>(driver.respond(request).await) }
         });
         let server = hyper::server::conn::http2::Builder::new(TokioExecutor::new());
-        tokio::spawn(server.serve_connection(TokioIo::new(stream), service));
+        skep_async::spawn(server.serve_connection(TokioIo::new(stream), service));
     }
 }
 

@@ -39,7 +39,7 @@ async fn receive(
     answers: mpsc::UnboundedSender<Packet>,
 ) -> Result<(), TransferError> {
     let (batches, mut queue) = mpsc::channel::<Vec<Packet>>(QUEUE);
-    let work = tokio::task::spawn_blocking(move || {
+    let work = skep_async::spawn_blocking(move || {
         while !receiver.is_finished() {
             for packet in queue.blocking_recv().ok_or(TransferError::Gone)? {
                 if let Some(answer) = receiver.take(packet)? {
@@ -80,7 +80,7 @@ pub async fn send_folder(
     packets: mpsc::Sender<Packet>,
 ) -> Result<(), TransferError> {
     let (forwarded, queue) = mpsc::unbounded_channel();
-    let work = tokio::task::spawn_blocking(move || send(&folder, queue, &packets));
+    let work = skep_async::spawn_blocking(move || send(&folder, queue, &packets));
     let forward = async {
         while let Some(packet) = requests.next().await {
             match packet {
@@ -112,7 +112,7 @@ pub async fn send_folder(
 pub async fn mirror(folder: Folder, into: PathBuf) -> Result<(), TransferError> {
     let (packets, listed) = mpsc::channel(QUEUE);
     let (answers, requests) = mpsc::unbounded_channel();
-    let sender = tokio::task::spawn_blocking(move || send(&folder, requests, &packets));
+    let sender = skep_async::spawn_blocking(move || send(&folder, requests, &packets));
     let packets = futures::stream::unfold(listed, |mut listed| async {
         let packet = listed.recv().await?;
         Some((Ok(packet), listed))

@@ -344,904 +344,183 @@ impl BuildHistoryEventType {
         }
     }
 }
-/// Generated client implementations.
+/// The client of `moby.buildkit.v1.Control`.
 pub mod control_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
     #[derive(Debug, Clone)]
-    pub struct ControlClient<T> {
-        inner: tonic::client::Grpc<T>,
-    }
-    impl<T> ControlClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
+    pub struct ControlClient(skep_grpc::Client);
+    impl ControlClient {
+        pub fn new(transport: impl skep_grpc::Transport) -> Self {
+            Self(skep_grpc::Client::new(transport))
         }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
+        pub fn with_origin(
+            transport: impl skep_grpc::Transport,
+            origin: http::Uri,
+        ) -> Self {
+            Self(skep_grpc::Client::with_origin(transport, origin))
         }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> ControlClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            ControlClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
         #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
+        pub fn max_decoding_message_size(self, limit_bytes: usize) -> Self {
+            Self(self.0.max_decoding_message_size(limit_bytes))
         }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
-        pub async fn disk_usage(
+        pub fn disk_usage(
             &mut self,
             request: impl tonic::IntoRequest<super::DiskUsageRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DiskUsageResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/moby.buildkit.v1.Control/DiskUsage",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("moby.buildkit.v1.Control", "DiskUsage"));
-            self.inner.unary(req, path, codec).await
+        ) -> skep_grpc::Reply<'_, super::DiskUsageResponse> {
+            self.0.unary("/moby.buildkit.v1.Control/DiskUsage", request.into_request())
         }
-        pub async fn prune(
+        pub fn prune(
             &mut self,
             request: impl tonic::IntoRequest<super::PruneRequest>,
-        ) -> std::result::Result<
-            tonic::Response<tonic::codec::Streaming<super::UsageRecord>>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/moby.buildkit.v1.Control/Prune",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("moby.buildkit.v1.Control", "Prune"));
-            self.inner.server_streaming(req, path, codec).await
+        ) -> skep_grpc::Reply<'_, skep_grpc::Streaming<super::UsageRecord>> {
+            self.0
+                .server_streaming(
+                    "/moby.buildkit.v1.Control/Prune",
+                    request.into_request(),
+                )
         }
-        pub async fn solve(
+        pub fn solve(
             &mut self,
             request: impl tonic::IntoRequest<super::SolveRequest>,
-        ) -> std::result::Result<tonic::Response<super::SolveResponse>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/moby.buildkit.v1.Control/Solve",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("moby.buildkit.v1.Control", "Solve"));
-            self.inner.unary(req, path, codec).await
+        ) -> skep_grpc::Reply<'_, super::SolveResponse> {
+            self.0.unary("/moby.buildkit.v1.Control/Solve", request.into_request())
         }
-        pub async fn status(
+        pub fn status(
             &mut self,
             request: impl tonic::IntoRequest<super::StatusRequest>,
-        ) -> std::result::Result<
-            tonic::Response<tonic::codec::Streaming<super::StatusResponse>>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/moby.buildkit.v1.Control/Status",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("moby.buildkit.v1.Control", "Status"));
-            self.inner.server_streaming(req, path, codec).await
+        ) -> skep_grpc::Reply<'_, skep_grpc::Streaming<super::StatusResponse>> {
+            self.0
+                .server_streaming(
+                    "/moby.buildkit.v1.Control/Status",
+                    request.into_request(),
+                )
         }
-        pub async fn session(
+        pub fn session(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::BytesMessage>,
-        ) -> std::result::Result<
-            tonic::Response<tonic::codec::Streaming<super::BytesMessage>>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/moby.buildkit.v1.Control/Session",
-            );
-            let mut req = request.into_streaming_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("moby.buildkit.v1.Control", "Session"));
-            self.inner.streaming(req, path, codec).await
+        ) -> skep_grpc::Reply<'_, skep_grpc::Streaming<super::BytesMessage>> {
+            self.0
+                .streaming(
+                    "/moby.buildkit.v1.Control/Session",
+                    request.into_streaming_request(),
+                )
         }
-        pub async fn list_workers(
+        pub fn list_workers(
             &mut self,
             request: impl tonic::IntoRequest<super::ListWorkersRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListWorkersResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/moby.buildkit.v1.Control/ListWorkers",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("moby.buildkit.v1.Control", "ListWorkers"));
-            self.inner.unary(req, path, codec).await
+        ) -> skep_grpc::Reply<'_, super::ListWorkersResponse> {
+            self.0.unary("/moby.buildkit.v1.Control/ListWorkers", request.into_request())
         }
-        pub async fn info(
+        pub fn info(
             &mut self,
             request: impl tonic::IntoRequest<super::InfoRequest>,
-        ) -> std::result::Result<tonic::Response<super::InfoResponse>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/moby.buildkit.v1.Control/Info",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("moby.buildkit.v1.Control", "Info"));
-            self.inner.unary(req, path, codec).await
+        ) -> skep_grpc::Reply<'_, super::InfoResponse> {
+            self.0.unary("/moby.buildkit.v1.Control/Info", request.into_request())
         }
-        pub async fn listen_build_history(
+        pub fn listen_build_history(
             &mut self,
             request: impl tonic::IntoRequest<super::BuildHistoryRequest>,
-        ) -> std::result::Result<
-            tonic::Response<tonic::codec::Streaming<super::BuildHistoryEvent>>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/moby.buildkit.v1.Control/ListenBuildHistory",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("moby.buildkit.v1.Control", "ListenBuildHistory"),
-                );
-            self.inner.server_streaming(req, path, codec).await
+        ) -> skep_grpc::Reply<'_, skep_grpc::Streaming<super::BuildHistoryEvent>> {
+            self.0
+                .server_streaming(
+                    "/moby.buildkit.v1.Control/ListenBuildHistory",
+                    request.into_request(),
+                )
         }
-        pub async fn update_build_history(
+        pub fn update_build_history(
             &mut self,
             request: impl tonic::IntoRequest<super::UpdateBuildHistoryRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::UpdateBuildHistoryResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/moby.buildkit.v1.Control/UpdateBuildHistory",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("moby.buildkit.v1.Control", "UpdateBuildHistory"),
-                );
-            self.inner.unary(req, path, codec).await
+        ) -> skep_grpc::Reply<'_, super::UpdateBuildHistoryResponse> {
+            self.0
+                .unary(
+                    "/moby.buildkit.v1.Control/UpdateBuildHistory",
+                    request.into_request(),
+                )
         }
     }
 }
-/// Generated server implementations.
+/// The server of `moby.buildkit.v1.Control`.
 pub mod control_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with ControlServer.
     #[skep_async_trait::async_trait]
-    pub trait Control: std::marker::Send + std::marker::Sync + 'static {
+    pub trait Control: Send + Sync + 'static {
         async fn disk_usage(
             &self,
             request: tonic::Request<super::DiskUsageRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DiskUsageResponse>,
-            tonic::Status,
-        >;
-        /// Server streaming response type for the Prune method.
-        type PruneStream: tonic::codegen::tokio_stream::Stream<
-                Item = std::result::Result<super::UsageRecord, tonic::Status>,
+        ) -> Result<tonic::Response<super::DiskUsageResponse>, tonic::Status>;
+        type PruneStream: futures::Stream<
+                Item = Result<super::UsageRecord, tonic::Status>,
             >
-            + std::marker::Send
+            + Send
             + 'static;
         async fn prune(
             &self,
             request: tonic::Request<super::PruneRequest>,
-        ) -> std::result::Result<tonic::Response<Self::PruneStream>, tonic::Status>;
+        ) -> Result<tonic::Response<Self::PruneStream>, tonic::Status>;
         async fn solve(
             &self,
             request: tonic::Request<super::SolveRequest>,
-        ) -> std::result::Result<tonic::Response<super::SolveResponse>, tonic::Status>;
-        /// Server streaming response type for the Status method.
-        type StatusStream: tonic::codegen::tokio_stream::Stream<
-                Item = std::result::Result<super::StatusResponse, tonic::Status>,
+        ) -> Result<tonic::Response<super::SolveResponse>, tonic::Status>;
+        type StatusStream: futures::Stream<
+                Item = Result<super::StatusResponse, tonic::Status>,
             >
-            + std::marker::Send
+            + Send
             + 'static;
         async fn status(
             &self,
             request: tonic::Request<super::StatusRequest>,
-        ) -> std::result::Result<tonic::Response<Self::StatusStream>, tonic::Status>;
-        /// Server streaming response type for the Session method.
-        type SessionStream: tonic::codegen::tokio_stream::Stream<
-                Item = std::result::Result<super::BytesMessage, tonic::Status>,
+        ) -> Result<tonic::Response<Self::StatusStream>, tonic::Status>;
+        type SessionStream: futures::Stream<
+                Item = Result<super::BytesMessage, tonic::Status>,
             >
-            + std::marker::Send
+            + Send
             + 'static;
         async fn session(
             &self,
-            request: tonic::Request<tonic::Streaming<super::BytesMessage>>,
-        ) -> std::result::Result<tonic::Response<Self::SessionStream>, tonic::Status>;
+            request: tonic::Request<skep_grpc::Streaming<super::BytesMessage>>,
+        ) -> Result<tonic::Response<Self::SessionStream>, tonic::Status>;
         async fn list_workers(
             &self,
             request: tonic::Request<super::ListWorkersRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListWorkersResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::ListWorkersResponse>, tonic::Status>;
         async fn info(
             &self,
             request: tonic::Request<super::InfoRequest>,
-        ) -> std::result::Result<tonic::Response<super::InfoResponse>, tonic::Status>;
-        /// Server streaming response type for the ListenBuildHistory method.
-        type ListenBuildHistoryStream: tonic::codegen::tokio_stream::Stream<
-                Item = std::result::Result<super::BuildHistoryEvent, tonic::Status>,
+        ) -> Result<tonic::Response<super::InfoResponse>, tonic::Status>;
+        type ListenBuildHistoryStream: futures::Stream<
+                Item = Result<super::BuildHistoryEvent, tonic::Status>,
             >
-            + std::marker::Send
+            + Send
             + 'static;
         async fn listen_build_history(
             &self,
             request: tonic::Request<super::BuildHistoryRequest>,
-        ) -> std::result::Result<
-            tonic::Response<Self::ListenBuildHistoryStream>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<Self::ListenBuildHistoryStream>, tonic::Status>;
         async fn update_build_history(
             &self,
             request: tonic::Request<super::UpdateBuildHistoryRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::UpdateBuildHistoryResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::UpdateBuildHistoryResponse>, tonic::Status>;
     }
+    pub type ControlServer<S> = skep_grpc::Server<Methods, S>;
     #[derive(Debug)]
-    pub struct ControlServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> ControlServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for ControlServer<T>
-    where
-        T: Control,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
-                "/moby.buildkit.v1.Control/DiskUsage" => {
-                    #[allow(non_camel_case_types)]
-                    struct DiskUsageSvc<T: Control>(pub Arc<T>);
-                    impl<T: Control> tonic::server::UnaryService<super::DiskUsageRequest>
-                    for DiskUsageSvc<T> {
-                        type Response = super::DiskUsageResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::DiskUsageRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Control>::disk_usage(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = DiskUsageSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/moby.buildkit.v1.Control/Prune" => {
-                    #[allow(non_camel_case_types)]
-                    struct PruneSvc<T: Control>(pub Arc<T>);
-                    impl<
-                        T: Control,
-                    > tonic::server::ServerStreamingService<super::PruneRequest>
-                    for PruneSvc<T> {
-                        type Response = super::UsageRecord;
-                        type ResponseStream = T::PruneStream;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::ResponseStream>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::PruneRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Control>::prune(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = PruneSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.server_streaming(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/moby.buildkit.v1.Control/Solve" => {
-                    #[allow(non_camel_case_types)]
-                    struct SolveSvc<T: Control>(pub Arc<T>);
-                    impl<T: Control> tonic::server::UnaryService<super::SolveRequest>
-                    for SolveSvc<T> {
-                        type Response = super::SolveResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::SolveRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Control>::solve(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = SolveSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/moby.buildkit.v1.Control/Status" => {
-                    #[allow(non_camel_case_types)]
-                    struct StatusSvc<T: Control>(pub Arc<T>);
-                    impl<
-                        T: Control,
-                    > tonic::server::ServerStreamingService<super::StatusRequest>
-                    for StatusSvc<T> {
-                        type Response = super::StatusResponse;
-                        type ResponseStream = T::StatusStream;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::ResponseStream>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::StatusRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Control>::status(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = StatusSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.server_streaming(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/moby.buildkit.v1.Control/Session" => {
-                    #[allow(non_camel_case_types)]
-                    struct SessionSvc<T: Control>(pub Arc<T>);
-                    impl<T: Control> tonic::server::StreamingService<super::BytesMessage>
-                    for SessionSvc<T> {
-                        type Response = super::BytesMessage;
-                        type ResponseStream = T::SessionStream;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::ResponseStream>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<
-                                tonic::Streaming<super::BytesMessage>,
-                            >,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Control>::session(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = SessionSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.streaming(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/moby.buildkit.v1.Control/ListWorkers" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListWorkersSvc<T: Control>(pub Arc<T>);
-                    impl<
-                        T: Control,
-                    > tonic::server::UnaryService<super::ListWorkersRequest>
-                    for ListWorkersSvc<T> {
-                        type Response = super::ListWorkersResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListWorkersRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Control>::list_workers(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListWorkersSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/moby.buildkit.v1.Control/Info" => {
-                    #[allow(non_camel_case_types)]
-                    struct InfoSvc<T: Control>(pub Arc<T>);
-                    impl<T: Control> tonic::server::UnaryService<super::InfoRequest>
-                    for InfoSvc<T> {
-                        type Response = super::InfoResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::InfoRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Control>::info(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = InfoSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
+    pub struct Methods;
+    impl<S: Control> skep_grpc::Dispatch<S> for Methods {
+        const NAME: &'static str = "moby.buildkit.v1.Control";
+        fn dispatch(call: skep_grpc::Call<S>) -> skep_grpc::HttpReply {
+            match call.path() {
+                "/moby.buildkit.v1.Control/DiskUsage" => call.unary(S::disk_usage),
+                "/moby.buildkit.v1.Control/Prune" => call.server_streaming(S::prune),
+                "/moby.buildkit.v1.Control/Solve" => call.unary(S::solve),
+                "/moby.buildkit.v1.Control/Status" => call.server_streaming(S::status),
+                "/moby.buildkit.v1.Control/Session" => call.streaming(S::session),
+                "/moby.buildkit.v1.Control/ListWorkers" => call.unary(S::list_workers),
+                "/moby.buildkit.v1.Control/Info" => call.unary(S::info),
                 "/moby.buildkit.v1.Control/ListenBuildHistory" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListenBuildHistorySvc<T: Control>(pub Arc<T>);
-                    impl<
-                        T: Control,
-                    > tonic::server::ServerStreamingService<super::BuildHistoryRequest>
-                    for ListenBuildHistorySvc<T> {
-                        type Response = super::BuildHistoryEvent;
-                        type ResponseStream = T::ListenBuildHistoryStream;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::ResponseStream>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::BuildHistoryRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Control>::listen_build_history(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListenBuildHistorySvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.server_streaming(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    call.server_streaming(S::listen_build_history)
                 }
                 "/moby.buildkit.v1.Control/UpdateBuildHistory" => {
-                    #[allow(non_camel_case_types)]
-                    struct UpdateBuildHistorySvc<T: Control>(pub Arc<T>);
-                    impl<
-                        T: Control,
-                    > tonic::server::UnaryService<super::UpdateBuildHistoryRequest>
-                    for UpdateBuildHistorySvc<T> {
-                        type Response = super::UpdateBuildHistoryResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::UpdateBuildHistoryRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Control>::update_build_history(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = UpdateBuildHistorySvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    call.unary(S::update_build_history)
                 }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
+                _ => call.unimplemented(),
             }
         }
-    }
-    impl<T> Clone for ControlServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "moby.buildkit.v1.Control";
-    impl<T> tonic::server::NamedService for ControlServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
     }
 }

@@ -189,624 +189,78 @@ pub struct WarnRequest {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WarnResponse {}
-/// Generated server implementations.
+/// The server of `moby.buildkit.v1.frontend.LLBBridge`.
 pub mod llb_bridge_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with LlbBridgeServer.
     #[skep_async_trait::async_trait]
-    pub trait LlbBridge: std::marker::Send + std::marker::Sync + 'static {
+    pub trait LlbBridge: Send + Sync + 'static {
         async fn resolve_image_config(
             &self,
             request: tonic::Request<super::ResolveImageConfigRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ResolveImageConfigResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::ResolveImageConfigResponse>, tonic::Status>;
         async fn solve(
             &self,
             request: tonic::Request<super::SolveRequest>,
-        ) -> std::result::Result<tonic::Response<super::SolveResponse>, tonic::Status>;
+        ) -> Result<tonic::Response<super::SolveResponse>, tonic::Status>;
         async fn read_file(
             &self,
             request: tonic::Request<super::ReadFileRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ReadFileResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::ReadFileResponse>, tonic::Status>;
         async fn read_dir(
             &self,
             request: tonic::Request<super::ReadDirRequest>,
-        ) -> std::result::Result<tonic::Response<super::ReadDirResponse>, tonic::Status>;
+        ) -> Result<tonic::Response<super::ReadDirResponse>, tonic::Status>;
         async fn stat_file(
             &self,
             request: tonic::Request<super::StatFileRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::StatFileResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::StatFileResponse>, tonic::Status>;
         async fn evaluate(
             &self,
             request: tonic::Request<super::EvaluateRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::EvaluateResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::EvaluateResponse>, tonic::Status>;
         async fn ping(
             &self,
             request: tonic::Request<super::PingRequest>,
-        ) -> std::result::Result<tonic::Response<super::PongResponse>, tonic::Status>;
+        ) -> Result<tonic::Response<super::PongResponse>, tonic::Status>;
         async fn r#return(
             &self,
             request: tonic::Request<super::ReturnRequest>,
-        ) -> std::result::Result<tonic::Response<super::ReturnResponse>, tonic::Status>;
+        ) -> Result<tonic::Response<super::ReturnResponse>, tonic::Status>;
         async fn inputs(
             &self,
             request: tonic::Request<super::InputsRequest>,
-        ) -> std::result::Result<tonic::Response<super::InputsResponse>, tonic::Status>;
+        ) -> Result<tonic::Response<super::InputsResponse>, tonic::Status>;
         async fn warn(
             &self,
             request: tonic::Request<super::WarnRequest>,
-        ) -> std::result::Result<tonic::Response<super::WarnResponse>, tonic::Status>;
+        ) -> Result<tonic::Response<super::WarnResponse>, tonic::Status>;
     }
+    pub type LlbBridgeServer<S> = skep_grpc::Server<Methods, S>;
     #[derive(Debug)]
-    pub struct LlbBridgeServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> LlbBridgeServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for LlbBridgeServer<T>
-    where
-        T: LlbBridge,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
+    pub struct Methods;
+    impl<S: LlbBridge> skep_grpc::Dispatch<S> for Methods {
+        const NAME: &'static str = "moby.buildkit.v1.frontend.LLBBridge";
+        fn dispatch(call: skep_grpc::Call<S>) -> skep_grpc::HttpReply {
+            match call.path() {
                 "/moby.buildkit.v1.frontend.LLBBridge/ResolveImageConfig" => {
-                    #[allow(non_camel_case_types)]
-                    struct ResolveImageConfigSvc<T: LlbBridge>(pub Arc<T>);
-                    impl<
-                        T: LlbBridge,
-                    > tonic::server::UnaryService<super::ResolveImageConfigRequest>
-                    for ResolveImageConfigSvc<T> {
-                        type Response = super::ResolveImageConfigResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ResolveImageConfigRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as LlbBridge>::resolve_image_config(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ResolveImageConfigSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    call.unary(S::resolve_image_config)
                 }
-                "/moby.buildkit.v1.frontend.LLBBridge/Solve" => {
-                    #[allow(non_camel_case_types)]
-                    struct SolveSvc<T: LlbBridge>(pub Arc<T>);
-                    impl<T: LlbBridge> tonic::server::UnaryService<super::SolveRequest>
-                    for SolveSvc<T> {
-                        type Response = super::SolveResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::SolveRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as LlbBridge>::solve(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = SolveSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
+                "/moby.buildkit.v1.frontend.LLBBridge/Solve" => call.unary(S::solve),
                 "/moby.buildkit.v1.frontend.LLBBridge/ReadFile" => {
-                    #[allow(non_camel_case_types)]
-                    struct ReadFileSvc<T: LlbBridge>(pub Arc<T>);
-                    impl<
-                        T: LlbBridge,
-                    > tonic::server::UnaryService<super::ReadFileRequest>
-                    for ReadFileSvc<T> {
-                        type Response = super::ReadFileResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ReadFileRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as LlbBridge>::read_file(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ReadFileSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    call.unary(S::read_file)
                 }
-                "/moby.buildkit.v1.frontend.LLBBridge/ReadDir" => {
-                    #[allow(non_camel_case_types)]
-                    struct ReadDirSvc<T: LlbBridge>(pub Arc<T>);
-                    impl<T: LlbBridge> tonic::server::UnaryService<super::ReadDirRequest>
-                    for ReadDirSvc<T> {
-                        type Response = super::ReadDirResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ReadDirRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as LlbBridge>::read_dir(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ReadDirSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
+                "/moby.buildkit.v1.frontend.LLBBridge/ReadDir" => call.unary(S::read_dir),
                 "/moby.buildkit.v1.frontend.LLBBridge/StatFile" => {
-                    #[allow(non_camel_case_types)]
-                    struct StatFileSvc<T: LlbBridge>(pub Arc<T>);
-                    impl<
-                        T: LlbBridge,
-                    > tonic::server::UnaryService<super::StatFileRequest>
-                    for StatFileSvc<T> {
-                        type Response = super::StatFileResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::StatFileRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as LlbBridge>::stat_file(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = StatFileSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    call.unary(S::stat_file)
                 }
                 "/moby.buildkit.v1.frontend.LLBBridge/Evaluate" => {
-                    #[allow(non_camel_case_types)]
-                    struct EvaluateSvc<T: LlbBridge>(pub Arc<T>);
-                    impl<
-                        T: LlbBridge,
-                    > tonic::server::UnaryService<super::EvaluateRequest>
-                    for EvaluateSvc<T> {
-                        type Response = super::EvaluateResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::EvaluateRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as LlbBridge>::evaluate(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = EvaluateSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    call.unary(S::evaluate)
                 }
-                "/moby.buildkit.v1.frontend.LLBBridge/Ping" => {
-                    #[allow(non_camel_case_types)]
-                    struct PingSvc<T: LlbBridge>(pub Arc<T>);
-                    impl<T: LlbBridge> tonic::server::UnaryService<super::PingRequest>
-                    for PingSvc<T> {
-                        type Response = super::PongResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::PingRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as LlbBridge>::ping(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = PingSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/moby.buildkit.v1.frontend.LLBBridge/Return" => {
-                    #[allow(non_camel_case_types)]
-                    struct ReturnSvc<T: LlbBridge>(pub Arc<T>);
-                    impl<T: LlbBridge> tonic::server::UnaryService<super::ReturnRequest>
-                    for ReturnSvc<T> {
-                        type Response = super::ReturnResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ReturnRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as LlbBridge>::r#return(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ReturnSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/moby.buildkit.v1.frontend.LLBBridge/Inputs" => {
-                    #[allow(non_camel_case_types)]
-                    struct InputsSvc<T: LlbBridge>(pub Arc<T>);
-                    impl<T: LlbBridge> tonic::server::UnaryService<super::InputsRequest>
-                    for InputsSvc<T> {
-                        type Response = super::InputsResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::InputsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as LlbBridge>::inputs(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = InputsSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/moby.buildkit.v1.frontend.LLBBridge/Warn" => {
-                    #[allow(non_camel_case_types)]
-                    struct WarnSvc<T: LlbBridge>(pub Arc<T>);
-                    impl<T: LlbBridge> tonic::server::UnaryService<super::WarnRequest>
-                    for WarnSvc<T> {
-                        type Response = super::WarnResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::WarnRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as LlbBridge>::warn(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = WarnSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
+                "/moby.buildkit.v1.frontend.LLBBridge/Ping" => call.unary(S::ping),
+                "/moby.buildkit.v1.frontend.LLBBridge/Return" => call.unary(S::r#return),
+                "/moby.buildkit.v1.frontend.LLBBridge/Inputs" => call.unary(S::inputs),
+                "/moby.buildkit.v1.frontend.LLBBridge/Warn" => call.unary(S::warn),
+                _ => call.unimplemented(),
             }
         }
-    }
-    impl<T> Clone for LlbBridgeServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "moby.buildkit.v1.frontend.LLBBridge";
-    impl<T> tonic::server::NamedService for LlbBridgeServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
     }
 }

@@ -11,372 +11,73 @@ pub struct CheckAgentRequest {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CheckAgentResponse {}
-/// Generated client implementations.
+/// The client of `moby.sshforward.v1.SSH`.
 pub mod ssh_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
     #[derive(Debug, Clone)]
-    pub struct SshClient<T> {
-        inner: tonic::client::Grpc<T>,
-    }
-    impl<T> SshClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
+    pub struct SshClient(skep_grpc::Client);
+    impl SshClient {
+        pub fn new(transport: impl skep_grpc::Transport) -> Self {
+            Self(skep_grpc::Client::new(transport))
         }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
+        pub fn with_origin(
+            transport: impl skep_grpc::Transport,
+            origin: http::Uri,
+        ) -> Self {
+            Self(skep_grpc::Client::with_origin(transport, origin))
         }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> SshClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            SshClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
         #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
+        pub fn max_decoding_message_size(self, limit_bytes: usize) -> Self {
+            Self(self.0.max_decoding_message_size(limit_bytes))
         }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
-        pub async fn check_agent(
+        pub fn check_agent(
             &mut self,
             request: impl tonic::IntoRequest<super::CheckAgentRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::CheckAgentResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/moby.sshforward.v1.SSH/CheckAgent",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("moby.sshforward.v1.SSH", "CheckAgent"));
-            self.inner.unary(req, path, codec).await
+        ) -> skep_grpc::Reply<'_, super::CheckAgentResponse> {
+            self.0.unary("/moby.sshforward.v1.SSH/CheckAgent", request.into_request())
         }
-        pub async fn forward_agent(
+        pub fn forward_agent(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::BytesMessage>,
-        ) -> std::result::Result<
-            tonic::Response<tonic::codec::Streaming<super::BytesMessage>>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/moby.sshforward.v1.SSH/ForwardAgent",
-            );
-            let mut req = request.into_streaming_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("moby.sshforward.v1.SSH", "ForwardAgent"));
-            self.inner.streaming(req, path, codec).await
+        ) -> skep_grpc::Reply<'_, skep_grpc::Streaming<super::BytesMessage>> {
+            self.0
+                .streaming(
+                    "/moby.sshforward.v1.SSH/ForwardAgent",
+                    request.into_streaming_request(),
+                )
         }
     }
 }
-/// Generated server implementations.
+/// The server of `moby.sshforward.v1.SSH`.
 pub mod ssh_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with SshServer.
     #[skep_async_trait::async_trait]
-    pub trait Ssh: std::marker::Send + std::marker::Sync + 'static {
+    pub trait Ssh: Send + Sync + 'static {
         async fn check_agent(
             &self,
             request: tonic::Request<super::CheckAgentRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::CheckAgentResponse>,
-            tonic::Status,
-        >;
-        /// Server streaming response type for the ForwardAgent method.
-        type ForwardAgentStream: tonic::codegen::tokio_stream::Stream<
-                Item = std::result::Result<super::BytesMessage, tonic::Status>,
+        ) -> Result<tonic::Response<super::CheckAgentResponse>, tonic::Status>;
+        type ForwardAgentStream: futures::Stream<
+                Item = Result<super::BytesMessage, tonic::Status>,
             >
-            + std::marker::Send
+            + Send
             + 'static;
         async fn forward_agent(
             &self,
-            request: tonic::Request<tonic::Streaming<super::BytesMessage>>,
-        ) -> std::result::Result<
-            tonic::Response<Self::ForwardAgentStream>,
-            tonic::Status,
-        >;
+            request: tonic::Request<skep_grpc::Streaming<super::BytesMessage>>,
+        ) -> Result<tonic::Response<Self::ForwardAgentStream>, tonic::Status>;
     }
+    pub type SshServer<S> = skep_grpc::Server<Methods, S>;
     #[derive(Debug)]
-    pub struct SshServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> SshServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for SshServer<T>
-    where
-        T: Ssh,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
-                "/moby.sshforward.v1.SSH/CheckAgent" => {
-                    #[allow(non_camel_case_types)]
-                    struct CheckAgentSvc<T: Ssh>(pub Arc<T>);
-                    impl<T: Ssh> tonic::server::UnaryService<super::CheckAgentRequest>
-                    for CheckAgentSvc<T> {
-                        type Response = super::CheckAgentResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::CheckAgentRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Ssh>::check_agent(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = CheckAgentSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
+    pub struct Methods;
+    impl<S: Ssh> skep_grpc::Dispatch<S> for Methods {
+        const NAME: &'static str = "moby.sshforward.v1.SSH";
+        fn dispatch(call: skep_grpc::Call<S>) -> skep_grpc::HttpReply {
+            match call.path() {
+                "/moby.sshforward.v1.SSH/CheckAgent" => call.unary(S::check_agent),
                 "/moby.sshforward.v1.SSH/ForwardAgent" => {
-                    #[allow(non_camel_case_types)]
-                    struct ForwardAgentSvc<T: Ssh>(pub Arc<T>);
-                    impl<T: Ssh> tonic::server::StreamingService<super::BytesMessage>
-                    for ForwardAgentSvc<T> {
-                        type Response = super::BytesMessage;
-                        type ResponseStream = T::ForwardAgentStream;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::ResponseStream>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<
-                                tonic::Streaming<super::BytesMessage>,
-                            >,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Ssh>::forward_agent(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ForwardAgentSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.streaming(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    call.streaming(S::forward_agent)
                 }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
+                _ => call.unimplemented(),
             }
         }
-    }
-    impl<T> Clone for SshServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "moby.sshforward.v1.SSH";
-    impl<T> tonic::server::NamedService for SshServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
     }
 }

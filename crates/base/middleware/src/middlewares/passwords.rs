@@ -96,7 +96,7 @@ impl Passwords {
             return true;
         }
         let password = password.to_owned();
-        let checked = tokio::task::spawn_blocking(move || hashes::verify(&password, &hash));
+        let checked = skep_async::spawn_blocking(move || hashes::verify(&password, &hash));
         let is_valid = checked.await.unwrap_or(false);
         if is_valid {
             let mut right = this.right.lock();

@@ -14,18 +14,32 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
 
 /// Encodes a record that replaces `stored`, with the fields of `stored` that `T` does not have.
 pub fn encode<T: Serialize + DeserializeOwned>(record: &T, stored: Option<&[u8]>) -> String {
-    let with_unknown = || {
-        let stored: Value = serde_json::from_slice(stored?).ok()?;
-        let known = serde_json::to_value(T::deserialize(&stored).ok()?).ok()?;
-        let mut new = serde_json::to_value(record)
-            .ok()
-            .filter(|_| known != stored)?;
-        copy_unknown(&stored, &known, &mut new);
-        Some(new.to_string())
-    };
-    with_unknown().unwrap_or_else(|| {
-        serde_json::to_string(record).expect("records are plain data, with texts as keys")
-    })
+    let text = to_text(record);
+    let with_unknown = stored.and_then(|stored| {
+        let known = to_text(&decode::<T>(stored).ok()?);
+        with_unknown_fields(stored, &known, &text)
+    });
+    with_unknown.unwrap_or(text)
+}
+
+fn to_text(record: &impl Serialize) -> String {
+    serde_json::to_string(record).expect("records are plain data, with texts as keys")
+}
+
+/// `new` with the fields of `stored` that `known` lacks, or `None` if it lacks none.
+fn with_unknown_fields(stored: &[u8], known: &str, new: &str) -> Option<String> {
+    // The usual case, which needs no parsing: this version wrote the stored record.
+    if stored == known.as_bytes() {
+        return None;
+    }
+    let stored: Value = decode(stored).ok()?;
+    let known: Value = decode(known.as_bytes()).ok()?;
+    if stored == known {
+        return None;
+    }
+    let mut new: Value = decode(new.as_bytes()).ok()?;
+    copy_unknown(&stored, &known, &mut new);
+    Some(new.to_string())
 }
 
 /// `known` is what is left of `stored` after decoding and encoding.

@@ -6,7 +6,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 use skep_client::escape;
-use skep_release::{Accepted, Release, State};
+use skep_objects::release::{Accepted, Release, State};
 
 use super::typed::decode;
 use crate::context::Context;

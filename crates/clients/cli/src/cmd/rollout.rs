@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 use skep_client::url;
 use skep_objects::api::service::Service;
+use skep_objects::release::{Options, ReleaseRequest, ServiceRequest};
 use skep_objects::{ids::new_id, labels::STACK, service_image::KEEP_IMAGE};
-use skep_release::{Options, ReleaseRequest, ServiceRequest};
 
 use super::objects::text;
 use super::releases::{Releases, is_unsupported};

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value};
-pub(crate) use skep_release::Condition;
+pub(crate) use skep_objects::release::Condition;
 
 use super::limits::MAX_DEPENDENCY_CHAIN;
 use crate::error::CliError;

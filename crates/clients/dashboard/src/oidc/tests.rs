@@ -54,7 +54,7 @@ impl Fake {
             .route("/token", post(token))
             .route("/userinfo", get(user))
             .with_state(fake.clone());
-        tokio::spawn(async move { axum::serve(listener, routes).await });
+        skep_async::spawn(async move { axum::serve(listener, routes).await });
         fake
     }
 

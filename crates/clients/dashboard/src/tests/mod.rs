@@ -85,7 +85,7 @@ impl Fixture {
         let dialer = Dialer::new(move || {
             let (ours, theirs) = tokio::io::duplex(64 << 10);
             let server = hyper::server::conn::http1::Builder::new();
-            tokio::spawn(server.serve_connection(TokioIo::new(theirs), engine.clone()));
+            skep_async::spawn(server.serve_connection(TokioIo::new(theirs), engine.clone()));
             ours
         });
         let client = Client::new(

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use futures::{StreamExt as _, TryStreamExt as _};
-use http::uri::PathAndQuery;
 use skep_async_trait::async_trait;
 use skep_buildkit::files::{self, Folder, Packet, TransferError};
 use skep_buildkit::secrets::{GetSecretRequest, secrets_client::SecretsClient};
@@ -19,10 +18,8 @@ use skep_image::RegistryAuth;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::{ReceiverStream, UnboundedReceiverStream};
-use tonic::client::Grpc;
 use tonic::metadata::{AsciiMetadataValue, MetadataMap};
 use tonic::{Code, Request, Status};
-use tonic_prost::ProstCodec;
 
 use super::contents::Contents;
 use super::sessions::Session;
@@ -171,7 +168,7 @@ impl BuildClient for SessionClient {
         let (messages, queue) = mpsc::channel(QUEUED_MESSAGES);
         let mut call = Request::new(ReceiverStream::new(queue));
         add_metadata(call.metadata_mut(), names::SSH_ID, &[id.to_owned()]);
-        tokio::spawn(async move {
+        skep_async::spawn(async move {
             let message = |data| ssh::BytesMessage { data };
             let requests = streams::read_into(reader, messages, message);
             let replies = async {
@@ -220,12 +217,9 @@ impl BuildClient for SessionClient {
         add_metadata(call.metadata_mut(), names::EXPORT_ID, &[export.to_string()]);
         // The client answers only when it has seen some of the folder.
         let answers = async move {
-            let mut client = Grpc::with_origin(caller, Caller::origin());
-            let ready = client.ready().await;
-            ready.map_err(|error| Status::unavailable(error.to_string()))?;
-            let path = PathAndQuery::from_static(names::FILE_SEND);
-            let codec = ProstCodec::<Packet, Packet>::default();
-            Ok::<_, Status>(client.streaming(call, path, codec).await?.into_inner())
+            let mut client = skep_grpc::Client::with_origin(caller, Caller::origin());
+            let answers = client.streaming(names::FILE_SEND, call).await?;
+            Ok::<_, Status>(answers.into_inner())
         };
         let answers = futures::stream::once(answers).try_flatten().boxed();
         let folder = Folder::whole(from).with_owners();

@@ -3,20 +3,18 @@
 use std::io;
 
 use futures::StreamExt as _;
-use http::uri::PathAndQuery;
 use skep_buildkit::contents::{
     Action, InfoRequest, InfoResponse, ReadRequest, ReadResponse, WriteRequest, WriteResponse,
 };
 use skep_buildkit::session::BytesMessage;
 use skep_buildkit::{Caller, connection, names};
+use skep_grpc::{Client, Streaming};
 use tokio::io::AsyncRead;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::io::StreamReader;
-use tonic::client::Grpc;
 use tonic::metadata::AsciiMetadataValue;
 use tonic::{Code, Request, Status};
-use tonic_prost::ProstCodec;
 
 use super::streams::FileWriter;
 
@@ -30,12 +28,9 @@ pub(super) struct Contents {
 }
 
 impl Contents {
-    async fn client(&self) -> Result<Grpc<Caller>, Status> {
-        let client = Grpc::with_origin(self.caller.clone(), Caller::origin());
-        let mut client = client.max_decoding_message_size(connection::MAX_MESSAGE_BYTES);
-        let ready = client.ready().await;
-        ready.map_err(|error| Status::unavailable(error.to_string()))?;
-        Ok(client)
+    fn client(&self) -> Client {
+        let client = Client::with_origin(self.caller.clone(), Caller::origin());
+        client.max_decoding_message_size(connection::MAX_MESSAGE_BYTES)
     }
 
     fn request<T>(&self, message: T) -> Request<T> {
@@ -54,11 +49,10 @@ impl Contents {
             digest: digest.to_owned(),
             ..ReadRequest::default()
         });
-        let path = PathAndQuery::from_static(names::READ_CONTENT);
-        let codec = ProstCodec::<ReadRequest, ReadResponse>::default();
-        let mut client = self.client().await?;
-        let answers = client.server_streaming(request, path, codec).await?;
-        let pieces = answers.into_inner().map(|answer| match answer {
+        let mut client = self.client();
+        let answers = client.server_streaming(names::READ_CONTENT, request);
+        let answers: Streaming<ReadResponse> = answers.await?.into_inner();
+        let pieces = answers.map(|answer| match answer {
             Ok(answer) => Ok(io::Cursor::new(answer.data)),
             Err(status) => Err(io::Error::other(status.message().to_owned())),
         });
@@ -69,9 +63,11 @@ impl Contents {
         let request = self.request(InfoRequest {
             digest: digest.to_owned(),
         });
-        let path = PathAndQuery::from_static(names::CONTENT_INFO);
-        let codec = ProstCodec::<InfoRequest, InfoResponse>::default();
-        match self.client().await?.unary(request, path, codec).await {
+        let mut client = self.client();
+        match client
+            .unary::<_, InfoResponse>(names::CONTENT_INFO, request)
+            .await
+        {
             Ok(_) => Ok(true),
             Err(status) if status.code() == Code::NotFound => Ok(false),
             Err(status) => Err(status),
@@ -100,11 +96,10 @@ impl Contents {
             message
         });
         let request = self.request(messages);
-        let mut client = self.client().await?;
+        let mut client = self.client();
         let call = async move {
-            let path = PathAndQuery::from_static(names::WRITE_CONTENT);
-            let codec = ProstCodec::<WriteRequest, WriteResponse>::default();
-            let mut answers = client.streaming(request, path, codec).await?.into_inner();
+            let answers = client.streaming(names::WRITE_CONTENT, request).await?;
+            let mut answers: Streaming<WriteResponse> = answers.into_inner();
             while answers.message().await?.is_some() {}
             Ok(())
         };

@@ -4,9 +4,10 @@ use futures::stream::{self, BoxStream, StreamExt as _};
 use skep_async_trait::async_trait;
 use skep_buildkit::control::control_server::Control;
 use skep_buildkit::control::*;
+use skep_grpc::Streaming;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::{BroadcastStream, ReceiverStream};
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{Request, Response, Status};
 
 use super::run::status;
 use super::{BuildKit, streams, usage, version};
@@ -83,7 +84,7 @@ impl Control for Service {
         let (reader, writer) = tokio::io::split(stream);
         let (answers, queue) = mpsc::channel(QUEUED_MESSAGES);
         let buildkit = self.buildkit.clone();
-        tokio::spawn(async move {
+        skep_async::spawn(async move {
             let attached = buildkit.attach_session(&headers, session);
             let sent = streams::read_into(reader, answers, |data| Ok(BytesMessage { data }));
             let received = streams::write_from(messages, writer, |message| message.data);

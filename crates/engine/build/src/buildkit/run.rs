@@ -107,7 +107,7 @@ impl BuildKit {
         let _running = self.inner.running.token();
         let work = async {
             let (progress, events) = mpsc::unbounded_channel();
-            let recorded = tokio::spawn(build.clone().record(events));
+            let recorded = skep_async::spawn(build.clone().record(events));
             let context = self.context(build, &session, &mut request, &progress);
             let context = context.await?;
             let root = context.as_ref().map(|context| context.root.clone());

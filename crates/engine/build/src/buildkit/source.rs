@@ -66,7 +66,7 @@ impl BuildKit {
         let mut request = BuildRequest::default();
         request.attributes.insert("context".to_owned(), address);
         let (progress, events) = mpsc::unbounded_channel();
-        let recorded = tokio::spawn(build.clone().record(events));
+        let recorded = skep_async::spawn(build.clone().record(events));
         let (images, uploads) = (self.inner.builder.engine().images(), &self.inner.uploads);
         let fetched = fetch_context(Some(&client), images, &mut request, uploads, &progress);
         let context = tokio::select! {

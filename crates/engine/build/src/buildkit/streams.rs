@@ -31,7 +31,7 @@ impl FileWriter {
     ) -> Self {
         Self {
             pieces: PollSender::new(pieces),
-            call: Some(AbortOnDropHandle::new(tokio::spawn(call))),
+            call: Some(AbortOnDropHandle::new(skep_async::spawn(call))),
         }
     }
 
@@ -97,8 +97,8 @@ pub(super) async fn read_into<T>(
 }
 
 /// Writes the data of messages until their end.
-pub(super) async fn write_from<T>(
-    mut messages: tonic::Streaming<T>,
+pub(super) async fn write_from<T: prost::Message + Default>(
+    mut messages: skep_grpc::Streaming<T>,
     mut writer: impl AsyncWrite + Unpin,
     data: impl Fn(T) -> Vec<u8>,
 ) -> Result<(), Status> {

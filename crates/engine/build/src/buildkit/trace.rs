@@ -63,7 +63,7 @@ impl BuildKit {
             ..SolveRequest::default()
         };
         let buildkit = self.clone();
-        let task = tokio::spawn(async move { buildkit.solve(request).await });
+        let task = skep_async::spawn(async move { buildkit.solve(request).await });
         TracedBuild {
             build: self.inner.builds.get(id).await.ok(),
             known: 0,
@@ -96,7 +96,7 @@ impl BuildKit {
         let refused = |status: Status| BuildError::Invalid(status.message().to_owned());
         let build = self.inner.builds.begin(listed).map_err(refused)?;
         let (buildkit, running) = (self.clone(), build.clone());
-        let task = tokio::spawn(async move {
+        let task = skep_async::spawn(async move {
             let guard = BuildGuard::new(&buildkit, running.clone());
             let _running = buildkit.inner.running.token();
             let work = buildkit.build_sent(&running, sent, credentials, request);
@@ -124,7 +124,7 @@ impl BuildKit {
     ) -> Outcome {
         let failed = |error: BuildError| status(&error);
         let (progress, events) = mpsc::unbounded_channel();
-        let recorded = tokio::spawn(build.clone().record(events));
+        let recorded = skep_async::spawn(build.clone().record(events));
         let builder = self.builder();
         let context = match sent {
             None => {

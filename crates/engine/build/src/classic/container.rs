@@ -40,7 +40,7 @@ impl Drop for RunningStep {
     fn drop(&mut self) {
         if let Some(scratch) = self.scratch.take() {
             let (engine, id, scratch) = (self.engine.clone(), self.id.clone(), scratch.keep());
-            tokio::spawn(async move {
+            skep_async::spawn(async move {
                 remove(&engine, &id).await;
                 if let Err(error) = skep_image::tree::remove_all(&scratch) {
                     tracing::debug!(%error, "directory of a build step cannot be removed before the next start");
@@ -87,7 +87,7 @@ impl StepContainer {
         // A cancelled build drops this future. That must not interrupt the creation, start or removal of the container.
         let cancelled = CancellationToken::new();
         let _cancel = cancelled.clone().drop_guard();
-        let step = tokio::spawn(self.run_step(scratch, cancelled).in_current_span());
+        let step = skep_async::spawn(self.run_step(scratch, cancelled).in_current_span());
         step.await.map_err(|_| interrupted())?
     }
 

@@ -80,7 +80,7 @@ impl ClassicBuild {
     ) -> Self {
         let (sender, lines) = mpsc::unbounded_channel();
         let work = run(builder, request, archive, Progress::to(sender));
-        let task = tokio::spawn(async move { in_build_span(&new_hex_id(), work).await });
+        let task = skep_async::spawn(async move { in_build_span(&new_hex_id(), work).await });
         Self {
             lines,
             task: AbortOnDropHandle::new(task),

@@ -86,7 +86,7 @@ impl ClassicWork {
         }
         let cache = self.builder.cache().clone();
         // The result does not wait for it.
-        tokio::task::spawn_blocking(move || cache.tidy());
+        skep_async::spawn_blocking(move || cache.tidy());
         Ok(())
     }
 

@@ -5,6 +5,7 @@ use std::os::unix::fs::{PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use skep_async::boxed;
 use tokio::net::UnixListener;
 use tokio::task::JoinHandle;
 
@@ -42,16 +43,16 @@ impl AgentSocket {
             .map_err(BuildError::io("chmod", &path))?;
         chown(&path, Some(uid), Some(gid)).map_err(BuildError::io("chown", &path))?;
         let id = id.to_owned();
-        let serving = tokio::spawn(async move {
+        let serving = skep_async::spawn(async move {
             let mut connections = tokio::task::JoinSet::new();
             while let Ok((mut near, _)) = listener.accept().await {
                 let (client, id) = (client.clone(), id.clone());
-                connections.spawn(async move {
+                connections.spawn(boxed(async move {
                     if let Ok(mut far) = client.ssh_agent(&id).await {
                         // The connection ends when either side closes it.
                         let _ = tokio::io::copy_bidirectional(&mut near, &mut far).await;
                     }
-                });
+                }));
             }
         });
         Ok(Self { path, serving })

@@ -136,7 +136,7 @@ pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, BuildError> + Send + 'static,
 ) -> Result<T, BuildError> {
     let span = tracing::Span::current();
-    let done = tokio::task::spawn_blocking(move || span.in_scope(work)).await;
+    let done = skep_async::spawn_blocking(move || span.in_scope(work)).await;
     done.unwrap_or_else(|error| Err(BuildError::Invalid(error.to_string())))
 }
 

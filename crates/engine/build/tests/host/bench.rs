@@ -94,7 +94,7 @@ impl Bench {
                 .import(&base::image()[..], Some(&name), &ImportOptions::default())
                 .unwrap();
         };
-        tokio::task::spawn_blocking(import).await.unwrap();
+        skep_async::spawn_blocking(import).await.unwrap();
         Self {
             dir,
             engine,

@@ -48,7 +48,7 @@ async fn an_image_reads_as_one_of_dockerds() {
         images.load(&bytes[..], None, &quiet, &quiet).unwrap()
     };
     assert_eq!(
-        tokio::task::spawn_blocking(load).await.unwrap(),
+        skep_async::spawn_blocking(load).await.unwrap(),
         [image.id()]
     );
 }
@@ -100,7 +100,7 @@ async fn files_and_archives_go_to_the_client() {
 async fn a_prune_does_not_remove_an_image_that_is_being_exported() {
     let bench = Bench::new().await;
     let images = bench.engine.images().clone();
-    let builds = tokio::spawn(async move {
+    let builds = skep_async::spawn(async move {
         for round in 0..10 {
             let content = round.to_string();
             let files = [("Dockerfile", "FROM scratch\nCOPY a /\n"), ("a", &content)];

@@ -94,7 +94,7 @@ impl LogFollower {
         let Some(mut reader) = self.reader.take() else {
             return Ok(over);
         };
-        let work = tokio::task::spawn_blocking(move || {
+        let work = skep_async::spawn_blocking(move || {
             let batch = reader.next_batch();
             (reader, batch)
         });

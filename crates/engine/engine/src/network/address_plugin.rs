@@ -232,7 +232,7 @@ impl Networks {
         }
         let (networks, network) = (self.clone(), network.clone());
         // Bounded by the plugin's timeout. The next release handles what is left.
-        tokio::spawn(async move { networks.release(&network).await });
+        skep_async::spawn(async move { networks.release(&network).await });
     }
 
     async fn release(&self, network: &NetworkRecord) {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use skep_async::boxed;
 use skep_net::{BridgeSpec, BridgeSubnet, Cidr, MacvlanSpec, Net, NetError};
 use skep_objects::ErrorKind;
 
@@ -19,7 +20,7 @@ impl Networks {
         call: impl FnOnce(&Net) -> std::result::Result<T, NetError> + Send + 'static,
     ) -> Result<T> {
         let net = self.0.net.clone();
-        let result = tokio::task::spawn_blocking(move || call(&net)).await;
+        let result = skep_async::spawn_blocking(move || call(&net)).await;
         match result {
             Ok(result) => result.map_err(|error| refused(doing, &error)),
             Err(error) => Err(EngineError::refused(ErrorKind::Internal, error.to_string())),
@@ -106,7 +107,7 @@ impl Networks {
             return;
         }
         let (networks, ending) = (self.clone(), background.stopping.clone());
-        background.tasks.spawn(async move {
+        background.tasks.spawn(boxed(async move {
             for _ in 0..MAX_SWEEP_DELAYS {
                 tokio::select! {
                     () = tokio::time::sleep(SWEEP_DELAY) => {}
@@ -120,7 +121,7 @@ impl Networks {
                     return;
                 }
             }
-        });
+        }));
     }
 
     /// Lets name servers answer the queries that have waited, once all running containers have their networks again.

@@ -141,7 +141,7 @@ impl Networks {
         let farewells = Arc::clone(self.state().farewells.entry(network.clone()).or_default());
         let farewell = farewells.try_read_owned();
         // It ends with the plugin's deadline.
-        tokio::spawn(async move {
+        skep_async::spawn(async move {
             let removed = async {
                 let driver = NetworkDriver::get(&plugins, &driver).await?;
                 driver.remove_endpoint(&network, &endpoint).await

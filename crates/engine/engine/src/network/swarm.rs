@@ -304,7 +304,7 @@ impl Networks {
     /// Warnings about degraded features, for `info`. It waits for whatever is changing the kernel's network.
     pub async fn warnings(&self) -> Vec<String> {
         let net = self.0.net.clone();
-        let warnings = tokio::task::spawn_blocking(move || net.warnings()).await;
+        let warnings = skep_async::spawn_blocking(move || net.warnings()).await;
         warnings.iter().flatten().map(ToString::to_string).collect()
     }
 

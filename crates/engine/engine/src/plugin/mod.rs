@@ -26,6 +26,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use skep_async::boxed;
 use skep_image::Images;
 use skep_objects::ErrorKind;
 use skep_objects::api::plugin::Plugin;
@@ -97,7 +98,7 @@ impl ManagedPlugins {
         &self,
         operation: impl Future<Output = Result<T>> + Send + 'static,
     ) -> Result<T> {
-        let running = self.0.background.tasks.spawn(operation);
+        let running = self.0.background.tasks.spawn(boxed(operation));
         running
             .await
             .map_err(|error| EngineError::refused(ErrorKind::Internal, error.to_string()))?

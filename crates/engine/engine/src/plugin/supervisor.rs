@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use skep_async::boxed;
 use skep_runtime::shim::ExitRecord;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -62,7 +63,7 @@ impl ManagedPlugins {
             stop: stop.clone(),
             fail,
         };
-        let task = self.0.background.tasks.spawn(work.keep_running(run));
+        let task = self.0.background.tasks.spawn(boxed(work.keep_running(run)));
         *entry.supervisor.lock() = Some(Supervisor {
             stop,
             task,

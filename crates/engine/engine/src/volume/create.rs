@@ -22,7 +22,7 @@ impl Volumes {
     pub async fn create(&self, request: VolumeCreate) -> Result<Volume> {
         let anonymous = request.name.is_empty();
         let volumes = self.clone();
-        tokio::task::spawn_blocking(move || volumes.create_now(request, anonymous, None))
+        skep_async::spawn_blocking(move || volumes.create_now(request, anonymous, None))
             .await
             .map_err(joined)?
     }

@@ -10,6 +10,7 @@ use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use skep_async::boxed;
 use skep_objects::ErrorKind;
 use skep_plugin::volume::VolumeDriver;
 use skep_plugin::{PluginError, PluginUse, Plugins};
@@ -144,10 +145,10 @@ impl Volumes {
         let name = name.to_owned();
         // It ends with the plugin's deadline. If the daemon ends first, the next one does it.
         let (done, unmounted) = mpsc::channel();
-        self.0.runtime.spawn(async move {
+        self.0.runtime.spawn(boxed(async move {
             mounts.unmount_unused(&plugins, &name).await;
             let _ = done.send(());
-        });
+        }));
         let _ = unmounted.recv_timeout(UNMOUNT_TIMEOUT);
     }
 

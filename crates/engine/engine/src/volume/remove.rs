@@ -22,7 +22,7 @@ impl Volumes {
     pub async fn remove(&self, name: &str, force: bool) -> Result<()> {
         let volumes = self.clone();
         let name = name.to_owned();
-        tokio::task::spawn_blocking(move || match volumes.remove_now(&name, force) {
+        skep_async::spawn_blocking(move || match volumes.remove_now(&name, force) {
             Err(error) if force && error.kind() == ErrorKind::NotFound => Ok(()),
             result => result,
         })
@@ -157,7 +157,7 @@ impl Volumes {
             }
             pruned
         };
-        let pruned = tokio::task::spawn_blocking(remove).await.map_err(joined)?;
+        let pruned = skep_async::spawn_blocking(remove).await.map_err(joined)?;
         let reclaimed =
             BTreeMap::from([("reclaimed".to_owned(), pruned.space_reclaimed.to_string())]);
         self.0.events.publish("volume", "prune", "", reclaimed);

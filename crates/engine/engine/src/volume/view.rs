@@ -102,7 +102,7 @@ impl Volumes {
                 .map(view)
                 .collect()
         };
-        tokio::task::spawn_blocking(measure).await.map_err(joined)
+        skep_async::spawn_blocking(measure).await.map_err(joined)
     }
 
     /// How much room a volume takes on this host. Nothing for the content of a device: a remote server may be slow.

@@ -83,7 +83,7 @@ impl Images {
         let digest = blobs.put(&fetched.content)?;
         let (folder, progress) = (folder.to_owned(), progress.clone());
         let unpack = move || unpack(&folder, &blobs, &manifest, &progress);
-        tokio::task::spawn_blocking(unpack)
+        skep_async::spawn_blocking(unpack)
             .await
             .map_err(|_| ImageError::Interrupted)??;
         Ok(PluginImage {

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use skep_async::boxed;
 use skep_objects::reference::{DEFAULT_DOMAIN, Reference};
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
@@ -97,7 +98,7 @@ impl Lookups {
     fn spawn(&self, request: impl Future<Output = ()> + Send + 'static) {
         let mut requests = self.requests.lock();
         while requests.try_join_next().is_some() {}
-        requests.spawn(request);
+        requests.spawn(boxed(request));
     }
 }
 

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use parking_lot::Mutex;
+use skep_async::boxed;
 use skep_netlink::{Netns, NetnsSockets};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, UdpSocket};
@@ -124,7 +125,7 @@ impl Question {
         loop {
             if let Some(server) = servers.next() {
                 let question = self.clone();
-                asked.spawn(async move { question.ask(&server).await });
+                asked.spawn(boxed(async move { question.ask(&server).await }));
             }
             tokio::select! {
                 answer = asked.join_next() => if let Ok(Some(answer)) = answer? {

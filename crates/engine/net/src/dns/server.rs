@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hickory_proto::op::ResponseCode;
+use skep_async::boxed;
 use skep_netlink::nft::{Chain, Family, Hook, NftSocket, Table, Transaction};
 use skep_netlink::{Cidr, Netns, NetnsSockets, Protocol};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -131,12 +132,12 @@ impl DnsStarter {
         restored: Option<CancellationToken>,
         serve: impl Future<Output = ()> + Send + 'static,
     ) -> AbortHandle {
-        let task = self.runtime.spawn(async move {
+        let task = self.runtime.spawn(boxed(async move {
             if let Some(restored) = restored {
                 let _ = timeout(RESTORE_TIMEOUT, restored.cancelled()).await;
             }
             serve.await;
-        });
+        }));
         task.abort_handle()
     }
 }
@@ -209,7 +210,7 @@ async fn serve_udp(socket: Arc<UdpSocket>, shared: Arc<ServerState>) {
             }
             Decision::Forward(query) => {
                 let (socket, shared, packet) = (socket.clone(), shared.clone(), packet.to_vec());
-                tokio::spawn(async move {
+                skep_async::spawn(async move {
                     if let Some(bytes) = shared.ask_others(&packet, &query, false).await {
                         let _ = socket.send_to(&bytes, peer).await;
                     }
@@ -232,7 +233,7 @@ async fn serve_tcp(listener: Arc<TcpListener>, shared: Arc<ServerState>) {
         match listener.accept().await {
             Ok((stream, _)) => {
                 let shared = shared.clone();
-                tokio::spawn(async move {
+                skep_async::spawn(async move {
                     // If the connection breaks, the client asks again.
                     let _ = serve_connection(stream, &shared).await;
                     drop(permit);

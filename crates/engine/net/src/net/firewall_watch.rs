@@ -3,9 +3,10 @@
 use std::sync::Weak;
 use std::time::Duration;
 
+use skep_async::{boxed, spawn_blocking};
 use skep_netlink::nft::NftWatch;
 use tokio::runtime::Handle;
-use tokio::task::{AbortHandle, spawn_blocking};
+use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout_at};
 
 use super::Inner;
@@ -32,7 +33,11 @@ impl FirewallWatch {
         own: u32,
         name: String,
     ) -> Self {
-        Self(runtime.spawn(run(inner, watch, own, name)).abort_handle())
+        Self(
+            runtime
+                .spawn(boxed(run(inner, watch, own, name)))
+                .abort_handle(),
+        )
     }
 }
 

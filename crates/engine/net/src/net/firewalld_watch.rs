@@ -4,11 +4,12 @@ use std::io;
 use std::sync::Weak;
 use std::time::Duration;
 
+use skep_async::{boxed, spawn_blocking};
 use skep_dbus::{Bus, BusError, Signal, Value};
 use tokio::io::Interest;
 use tokio::net::UnixStream;
 use tokio::runtime::Handle;
-use tokio::task::{AbortHandle, spawn_blocking};
+use tokio::task::AbortHandle;
 
 use super::Inner;
 use crate::firewall::FIREWALLD;
@@ -30,7 +31,7 @@ impl FirewalldWatch {
                 tokio::time::sleep(RECONNECT_DELAY).await;
             }
         };
-        Self(runtime.spawn(watch).abort_handle())
+        Self(runtime.spawn(boxed(watch)).abort_handle())
     }
 }
 

@@ -3,6 +3,7 @@
 use std::sync::Weak;
 use std::time::Duration;
 
+use skep_async::boxed;
 use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
 
@@ -26,10 +27,10 @@ impl KeyRotation {
                 let Some(inner) = inner.upgrade() else { return };
                 // It writes a file, and waits for the lock.
                 let maintain = move || inner.state().swarm.maintain_key();
-                let _ = tokio::task::spawn_blocking(maintain).await;
+                let _ = skep_async::spawn_blocking(maintain).await;
             }
         };
-        Self(runtime.spawn(rotate).abort_handle())
+        Self(runtime.spawn(boxed(rotate)).abort_handle())
     }
 }
 

@@ -3,10 +3,10 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use skep_backoff::Backoff;
+use skep_async::{Backoff, boxed, spawn_blocking};
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
-use tokio::task::{AbortHandle, spawn_blocking};
+use tokio::task::AbortHandle;
 
 use super::Inner;
 
@@ -23,7 +23,9 @@ pub(super) struct Retry {
 impl Retry {
     pub fn spawn(inner: Weak<Inner>, runtime: &Handle) -> Self {
         let needed = Arc::new(Notify::new());
-        let task = runtime.spawn(run(inner, needed.clone())).abort_handle();
+        let task = runtime
+            .spawn(boxed(run(inner, needed.clone())))
+            .abort_handle();
         Self { needed, task }
     }
 

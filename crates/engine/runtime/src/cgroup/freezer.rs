@@ -4,7 +4,7 @@ use std::path::Path;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use skep_backoff::Backoff;
+use skep_async::Backoff;
 
 use super::{CgroupError, CgroupPaths, read, v2, write};
 

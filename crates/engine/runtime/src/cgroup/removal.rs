@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use skep_backoff::Backoff;
+use skep_async::Backoff;
 use skep_files::FileError;
 
 use super::files::remove_tree;

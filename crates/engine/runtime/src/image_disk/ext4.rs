@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use rustix::fs::{AtFlags, StatxAttributes, StatxFlags};
-use skep_backoff::Backoff;
+use skep_async::Backoff;
 
 use super::loop_device::{LOOP_MAJOR, completed_writes, is_mirrored};
 use super::{BLOCK, control, control_by_number};

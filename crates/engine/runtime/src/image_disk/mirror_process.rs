@@ -7,7 +7,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use rustix::mount::{MountPropagationFlags, UnmountFlags, mount_change, unmount};
-use skep_backoff::Backoff;
+use skep_async::Backoff;
 
 use crate::helper_process;
 use crate::sys::privilege;

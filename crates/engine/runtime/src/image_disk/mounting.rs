@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use skep_backoff::Backoff;
+use skep_async::Backoff;
 
 use super::{LoopDevice, ext4, mirror_process};
 use crate::device_mount;

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use skep_backoff::Backoff;
+use skep_async::Backoff;
 use skep_dbus::{BusError, Object, Value};
 use skep_files::mountinfo::{self, Mount};
 

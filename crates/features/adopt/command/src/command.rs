@@ -52,7 +52,7 @@ async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
     let (client, runtime) = (context.client.another(), Handle::current());
     let force = matches.flag("force");
     // The migration blocks on files and processes.
-    let done = tokio::task::spawn_blocking(move || {
+    let done = skep_async::spawn_blocking(move || {
         let skep = Api::new(client, runtime.clone());
         let _lock = lock::take(&discovery::socket(&skep)?)?;
         let root = skep_root(&skep)?;

@@ -65,7 +65,7 @@ impl Mailer {
     /// The start of `text` is also the subject.
     pub async fn send(&self, text: String) -> Result<(), ServiceError> {
         let mailer = self.clone();
-        let sending = tokio::task::spawn_blocking(move || mailer.send_blocking(text));
+        let sending = skep_async::spawn_blocking(move || mailer.send_blocking(text));
         tokio::time::timeout(SEND_TIMEOUT, sending).await??
     }
 

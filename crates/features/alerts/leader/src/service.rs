@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use skep_async::Backoff;
 use skep_async_trait::async_trait;
-use skep_backoff::Backoff;
 use skep_manager::{
     Diagnostics, LeaderService, LocalManager, ReadHooks, Reference, Term, WriteHooks,
 };

@@ -101,7 +101,7 @@ where
     let operation = Operation::spawn(|progress| {
         let cancelled = CancellationToken::new();
         let with_client = cancelled.clone().drop_guard();
-        let working = tokio::spawn(work(progress, cancelled));
+        let working = skep_async::spawn(work(progress, cancelled));
         async move {
             let ended = working.await.unwrap_or(Err(BackupFailure::Broken));
             with_client.disarm();

@@ -226,7 +226,7 @@ impl Backups {
     /// Makes the backups that labels ask for, until `stop`.
     pub fn spawn(&self, stop: CancellationToken) -> JoinHandle<()> {
         let backups = self.clone();
-        tokio::spawn(async move {
+        skep_async::spawn(async move {
             let run = || async {
                 schedule::run(backups.clone(), stop.clone()).await;
                 Ok(())
@@ -338,7 +338,7 @@ impl Backups {
     async fn open(&self, volume: &str) -> Result<VolumeContent> {
         let (volumes, volume) = (self.0.engine.volumes().clone(), volume.to_owned());
         let open = move || volumes.open_content(&volume, USER);
-        let opened = tokio::task::spawn_blocking(open).await;
+        let opened = skep_async::spawn_blocking(open).await;
         Ok(opened.map_err(|_| BackupFailure::Broken)??)
     }
 
@@ -388,6 +388,6 @@ fn report_progress(progress: &Progress, what: &str, volume: &str, files: u64, by
 
 /// Unmounting may block.
 async fn close(content: impl Send + 'static) {
-    let closed = tokio::task::spawn_blocking(move || drop(content)).await;
+    let closed = skep_async::spawn_blocking(move || drop(content)).await;
     debug_assert!(closed.is_ok());
 }

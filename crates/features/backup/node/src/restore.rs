@@ -227,7 +227,7 @@ impl Backups {
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> std::result::Result<T, EngineError> + Send + 'static,
 ) -> Result<T> {
-    let done = tokio::task::spawn_blocking(work).await;
+    let done = skep_async::spawn_blocking(work).await;
     Ok(done.map_err(|_| BackupFailure::Broken)??)
 }
 

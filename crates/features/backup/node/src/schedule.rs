@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use skep_async::boxed;
 use skep_engine::EngineError;
 use skep_image::Progress;
 use skep_restic::Timestamp;
@@ -69,7 +70,11 @@ pub(super) async fn run(backups: Backups, stop: CancellationToken) {
             }
             busy.insert(volume.clone(), Instant::now());
             sources.synchronized.insert(volume.clone());
-            running.spawn(backups.clone().run_due(volume, started, stop.clone()));
+            running.spawn(boxed(backups.clone().run_due(
+                volume,
+                started,
+                stop.clone(),
+            )));
         }
         let pause = match next {
             Some(next) => Duration::try_from(next - now).unwrap_or_default(),

@@ -66,7 +66,7 @@ impl Backups {
         let taken = self.unless_moved(volumes, cancelled, |stop| async move {
             let own = stop.clone();
             let take = move || Snapshot::take(&data_root, mounted, &own);
-            match tokio::task::spawn_blocking(take).await {
+            match skep_async::spawn_blocking(take).await {
                 Ok(Err(_)) if stop.is_cancelled() => Err(BackupFailure::Cancelled),
                 taken => taken.map_err(|_| BackupFailure::Broken),
             }

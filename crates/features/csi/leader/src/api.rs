@@ -39,7 +39,7 @@ async fn connect(mut call: Call, driver: &str) -> Result<Response> {
     let mut stream = stream
         .map_err(|error| ApiError::unavailable(format!("storage driver {driver}: {error}")))?;
     let upgrade = hyper::upgrade::on(&mut call.request);
-    tokio::spawn(async move {
+    skep_async::spawn(async move {
         if let Ok(connection) = upgrade.await {
             // Either side may end it at any time.
             let _ = tokio::io::copy_bidirectional(&mut TokioIo::new(connection), &mut stream).await;

@@ -18,7 +18,7 @@ pub(super) async fn dial(
     let tunnel = tunnel.map_err(|status| io::Error::other(status.message().to_owned()))?;
     let begun = hyper::client::conn::http1::handshake(TokioIo::new(tunnel)).await;
     let (mut sender, connection) = begun.map_err(io::Error::other)?;
-    tokio::spawn(connection.with_upgrades());
+    skep_async::spawn(connection.with_upgrades());
     let request = Request::get(format!("/csi/{}", escape(&driver)))
         .header(header::HOST, "node")
         .header(header::CONNECTION, "Upgrade")

@@ -16,6 +16,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use skep_async::boxed;
 use skep_async_trait::async_trait;
 use skep_manager::volumes::calls::{self, Answer, VolumeCall};
 use skep_objects::swarmkit::Volume;
@@ -90,7 +91,7 @@ pub async fn run(
             retries.retain(&id, &due);
             if let Some(call) = due.into_iter().find(|call| retries.is_due(&id, call, now)) {
                 busy.insert(id.clone());
-                under_way.spawn(attempt(store.clone(), controllers.clone(), id, call));
+                under_way.spawn(boxed(attempt(store.clone(), controllers.clone(), id, call)));
             }
         }
         drop(view);

@@ -81,7 +81,7 @@ async fn a_call_that_fails_is_made_again_and_says_why_meanwhile() {
     let controllers = Arc::new(FakeControllers::default());
     *controllers.failures.lock() = 2;
     let stop = CancellationToken::new();
-    let running = tokio::spawn(run(
+    let running = skep_async::spawn(run(
         store.clone(),
         controllers.clone(),
         skep_supervisor::Supervisor::default().register("test"),
@@ -118,7 +118,7 @@ async fn a_new_driver_is_asked_at_once() {
     let controllers = Arc::new(FakeControllers::default());
     *controllers.failures.lock() = 8;
     let stop = CancellationToken::new();
-    let running = tokio::spawn(run(
+    let running = skep_async::spawn(run(
         store.clone(),
         controllers.clone(),
         skep_supervisor::Supervisor::default().register("test"),

@@ -5,6 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use futures::future::join_all;
 use skep_api::{Program, task_output};
+use skep_async::boxed;
 use skep_async_trait::async_trait;
 use skep_manager::{Diagnostics, LeaderService, ReadHooks, Term, WriteHooks};
 use skep_objects::swarmkit::Service;
@@ -88,7 +89,7 @@ impl History {
                 }
                 Some(()) = futures::future::OptionFuture::from(due.as_mut()) => {
                     due = None;
-                    writers.spawn(write(store.clone(), self.0.clone(), std::mem::take(&mut unwritten)));
+                    writers.spawn(boxed(write(store.clone(), self.0.clone(), std::mem::take(&mut unwritten))));
                 }
                 // A failed write means a lost leadership or an unreadable record, which are reported elsewhere.
                 Some(written) = writers.join_next() => if written?.is_ok() {

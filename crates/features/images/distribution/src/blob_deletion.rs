@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use http::{Method, StatusCode};
-use skep_backoff::Backoff;
+use skep_async::Backoff;
 use skep_client::{CliError, Client};
 use skep_image::OWN_REGISTRY;
 use skep_manager::is_dockerd;

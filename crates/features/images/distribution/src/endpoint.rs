@@ -95,7 +95,9 @@ impl RegistryEndpoint {
             // It must be completed even if the client disconnects.
             let (node, client) = (self.node.clone(), self.replicas.client.another());
             let forwarding =
-                tokio::spawn(async move { blob_deletion::forward(&node, &client, &path).await });
+                skep_async::spawn(
+                    async move { blob_deletion::forward(&node, &client, &path).await },
+                );
             return match forwarding
                 .await
                 .unwrap_or_else(|it| Err(RegistryError::new(ErrorCode::Unknown, it.to_string())))

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use skep_backoff::Backoff;
+use skep_async::Backoff;
 use skep_supervisor::{Degradation, StatusHandle};
 
 /// Other nodes need a moment, so the first failures are not reported.

@@ -4,10 +4,10 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use skep_agent::ManagerSession;
+use skep_async::spawn_blocking;
 use skep_image::Images;
 use skep_objects::skep_v1::{UnneededRequest, UnusedImage};
 use skep_rpc::{CALL_TIMEOUT, skep_v1::images_client::ImagesClient};
-use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
 /// Services and containers go without a change of the images.

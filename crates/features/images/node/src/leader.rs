@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use skep_rpc::skep_v1::images_client::ImagesClient;
 use tokio::time::timeout;
-use tonic::transport::Channel;
 
 use super::ImageExchange;
 
@@ -17,7 +16,7 @@ impl ImageExchange {
     pub(crate) async fn ask_leader<R: Clone, T, F>(
         &self,
         request: R,
-        send: impl Fn(ImagesClient<Channel>, R) -> F,
+        send: impl Fn(ImagesClient, R) -> F,
     ) -> Option<T>
     where
         F: Future<Output = tonic::Result<tonic::Response<T>>>,

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
+use skep_async::boxed;
 use skep_async_trait::async_trait;
 use skep_manager::support::affects_tasks;
 use skep_objects::jobs::CRONJOB_SCHEDULE;
@@ -74,7 +75,9 @@ pub async fn run(
                 .filter(|it| agenda.requested_logs.insert(it.clone()))
             {
                 let daemon = daemon.clone();
-                readers.spawn(async move { (daemon.last_lines(&task).await, task, id) });
+                readers.spawn(boxed(
+                    async move { (daemon.last_lines(&task).await, task, id) },
+                ));
             }
             for (what, result) in step.audit {
                 daemon.audit(what, result).await;

@@ -1,10 +1,10 @@
 //! Derives from the store what nodes are to copy and to look for.
 
-use skep_local_data::{Assignments, MoveAssignment};
 use skep_manager::local_data::{DataMove, DataSlot, Inventory, PathSearch};
 use skep_manager::registries::credentials_of;
 use skep_objects::project_files::mount_target;
 use skep_objects::swarmkit::mount;
+use skep_objects::volume_moves::{Assignments, MoveAssignment};
 use skep_store::View;
 use skep_store::records::Record as _;
 

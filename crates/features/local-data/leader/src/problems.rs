@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use skep_local_data::Phase;
 use skep_manager::local_data::{
     Claim, DataMove, DataSlot, NodeVolume, describe, hostname, is_path, is_per_node, tasks_with,
 };
 use skep_objects::DATA_LABEL;
 use skep_objects::problems::{Level, Problem, Subject, list};
 use skep_objects::swarmkit::Task;
+use skep_objects::volume_moves::Phase;
 use skep_store::records::Record as _;
 use skep_store::{StoreObject as _, View};
 

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use skep_local_data::{Content, MAX_VOLUMES, Phase, Progress, Report};
 use skep_manager::local_data::{
     Claim, DataMove, Inventory, NodeVolume, PathSearch, hostname, is_path, tasks_with,
 };
 use skep_manager::support::ControlError;
+use skep_objects::volume_moves::{Content, MAX_VOLUMES, Phase, Progress, Report};
 use skep_store::records::NamedRecord as _;
 use skep_store::{Store, Tx, TxError, UpdateError};
 

@@ -1,12 +1,12 @@
 //! What the reports of nodes do to claims, and the problems that follow.
 
-use skep_local_data::{Content, Phase, Progress, Report};
 use skep_manager::local_data::{Claim, DataMove, Inventory, NodeVolume};
 use skep_objects::problems::Level;
 use skep_objects::swarmkit::{
     Annotations, ContainerSpec, Mount, Node, NodeDescription, Service, ServiceSpec, Task, TaskSpec,
     mount,
 };
+use skep_objects::volume_moves::{Content, Phase, Progress, Report};
 use skep_store::Store;
 use skep_store::records::{NamedRecord as _, Record as _};
 

@@ -5,9 +5,9 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use skep_engine::volume::{ANONYMOUS, DRIVER, Volumes};
-use skep_local_data::Content;
 use skep_objects::INCOMING_LABEL;
 use skep_objects::api::volume::Volume;
+use skep_objects::volume_moves::Content;
 
 /// The entries of a directory whose times count.
 const MAX_ENTRIES: usize = 100;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use skep_agent::Executor;
 use skep_engine::Engine;
-use skep_local_data::{Assignments, MoveAssignment, Phase, Progress};
+use skep_objects::volume_moves::{Assignments, MoveAssignment, Phase, Progress};
 use skep_rpc::NodeIdentity;
 use skep_supervisor::StatusHandle;
 use tokio::runtime::Handle;

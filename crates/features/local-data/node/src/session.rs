@@ -6,9 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use skep_agent::ManagerSession;
-use skep_local_data::{Assignments, Content, MAX_VOLUMES, Phase, Progress, Report};
+use skep_async::spawn_blocking;
+use skep_objects::volume_moves::{Assignments, Content, MAX_VOLUMES, Phase, Progress, Report};
 use skep_rpc::skep_v1::local_data_client::LocalDataClient;
-use tokio::task::{JoinSet, spawn_blocking};
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 use tonic::Status;
 use tonic::transport::Channel;
@@ -84,7 +85,7 @@ fn apply(context: &Arc<Context>, assignments: Assignments) {
                 context
                     .progress
                     .send_modify(|all| drop(all.insert(id.clone(), Progress::Preparing)));
-                tokio::spawn(source::run(context, id, assignment));
+                skep_async::spawn(source::run(context, id, assignment));
             }
             (false, true) => drop(spawn_blocking(move || {
                 target::withdraw(&context, &id, &assignment)

@@ -4,12 +4,12 @@ use std::io::{self, Write};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use skep_async::spawn_blocking;
 use skep_engine::VolumeContent;
-use skep_local_data::{MoveAssignment, Phase, Progress};
 use skep_objects::api::volume::VolumeCreate;
+use skep_objects::volume_moves::{MoveAssignment, Phase, Progress};
 use skep_rpc::{BlockingLink, NodeProtocol};
 use skep_tree_sync::{Sender, size_of_tree};
-use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 

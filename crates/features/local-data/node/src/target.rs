@@ -4,15 +4,15 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use skep_async::spawn_blocking;
 use skep_engine::VolumeContent;
 use skep_engine::volume::DRIVER;
-use skep_local_data::{MoveAssignment, Phase};
 use skep_objects::INCOMING_LABEL;
 use skep_objects::api::volume::VolumeCreate;
 use skep_objects::ids::new_id;
+use skep_objects::volume_moves::{MoveAssignment, Phase};
 use skep_rpc::{BlockingLink, NodeStream};
 use skep_tree_sync::Receiver;
-use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use tracing::{info, warn};
 

@@ -168,7 +168,7 @@ async fn names(call: Call, id: &str) -> Result<Response> {
 async fn traffic(call: Call) -> Result<Response> {
     let socket = call.api.engine.config().exec_root.join(skep_proxy::SOCKET);
     let ask = move || skep_proxy::Control::connect(&socket)?.send(&skep_proxy::Command::Traffic);
-    match tokio::task::spawn_blocking(ask).await {
+    match skep_async::spawn_blocking(ask).await {
         Ok(Ok(skep_proxy::Reply::Traffic(traffic))) => call::ok(&traffic),
         Ok(Err(skep_proxy::ControlError::Connect(..))) => call::ok(&json!({})),
         _ => Err(ApiError::unavailable("the reverse proxy does not answer")),

@@ -8,6 +8,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use futures::{Stream, StreamExt as _};
 use parking_lot::Mutex;
+use skep_grpc::Streaming;
 use skep_manager::{Sessions, is_dockerd, support::LeaderPart};
 use skep_objects::skep_v1::{FrontAck, FrontCertificates, FrontSites, FrontState};
 use skep_objects::swarmkit::{Node, node_status::State};
@@ -15,7 +16,7 @@ use skep_rpc::{caller_of, skep_v1::front_server};
 use skep_store::Store;
 use tokio::sync::watch;
 use tokio_stream::wrappers::WatchStream;
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{Request, Response, Status};
 
 use super::expiry::ExpiryWarnings;
 use super::routing::RouteState;
@@ -292,7 +293,7 @@ impl front_server::Front for FrontServer {
                 }
             }
         };
-        tokio::spawn(ended.clone().run_until_cancelled_owned(reader));
+        skep_async::spawn(ended.clone().run_until_cancelled_owned(reader));
         let news = news.take_until(ended.cancelled_owned());
         Ok(Response::new(Box::pin(news)))
     }

@@ -59,7 +59,7 @@ struct ReverseProxy {
 /// An open `Front.Watch` call that has delivered its first state.
 struct Subscription {
     first: FrontState,
-    states: tonic::Streaming<FrontState>,
+    states: skep_grpc::Streaming<FrontState>,
     acks: tokio::sync::mpsc::Sender<FrontAck>,
 }
 
@@ -93,7 +93,7 @@ fn start(
         status,
     });
     let (engine, weak) = (context.engine.clone(), Arc::downgrade(&proxy));
-    tokio::spawn(async move {
+    skep_async::spawn(async move {
         tokio::select! {
             () = apply_containers(weak, publisher.subscribe()) => {}
             () = containers::run(&engine, &fixed, &publisher) => {}

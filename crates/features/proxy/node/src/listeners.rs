@@ -96,7 +96,7 @@ impl ListenerChecks {
                 tokio::time::sleep(CHECK_INTERVAL).await;
             }
         };
-        Some(Check(tokio::spawn(check).abort_handle()))
+        Some(Check(skep_async::spawn(check).abort_handle()))
     }
 }
 

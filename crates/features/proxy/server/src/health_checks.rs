@@ -57,7 +57,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             {
                 let (proxy, service, check) =
                     (Arc::clone(&proxy), Arc::clone(service), check.clone());
-                tokio::spawn(async move {
+                skep_async::spawn(async move {
                     let has_failed = !passes(&proxy, &task, check).await;
                     service.health.record(task.upstream.address, has_failed);
                 });

@@ -53,7 +53,7 @@ impl Http2Connection {
             driver: Arc::downgrade(&driver),
             streams: Arc::default(),
         };
-        tokio::spawn(std::future::poll_fn(move |context| {
+        skep_async::spawn(std::future::poll_fn(move |context| {
             Pin::new(&mut *driver.lock()).poll(context)
         }));
         Ok(connection)

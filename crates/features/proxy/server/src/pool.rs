@@ -335,7 +335,7 @@ async fn begin(
     let handshake = builder.handshake(TokioIo::new(Rewound::new(stream))).await;
     let (sender, connection) = handshake.map_err(io::Error::other)?;
     // It ends with its sender, which also receives its errors.
-    tokio::spawn(connection.with_upgrades());
+    skep_async::spawn(connection.with_upgrades());
     Ok(sender)
 }
 

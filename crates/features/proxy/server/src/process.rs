@@ -48,8 +48,8 @@ pub fn run(version: &str) -> io::Result<()> {
         let work = move || {
             runtime.block_on(async {
                 if number == 0 {
-                    tokio::spawn(return_memory());
-                    tokio::spawn(crate::health_checks::run(Arc::clone(&shared)));
+                    skep_async::spawn(return_memory());
+                    skep_async::spawn(crate::health_checks::run(Arc::clone(&shared)));
                 }
                 worker::run(shared, config).await;
             });

@@ -10,6 +10,7 @@ use http::{Request, Version, header};
 use http_body_util::{BodyExt as _, Limited};
 use hyper::body::{Body, Frame, Incoming, SizeHint};
 use parking_lot::Mutex;
+use skep_async::boxed;
 use tokio::sync::watch;
 
 use crate::expect::Continue;
@@ -37,12 +38,12 @@ impl Drop for ClientBody {
             && let Ok(runtime) = tokio::runtime::Handle::try_current()
         {
             let mut body = Limited::new(body, DRAIN_BYTES);
-            runtime.spawn(async move {
+            runtime.spawn(boxed(async move {
                 tokio::time::timeout(DRAIN_TIMEOUT, async {
                     while let Some(Ok(_)) = body.frame().await {}
                 })
                 .await
-            });
+            }));
         }
     }
 }

@@ -5,6 +5,7 @@ use std::net::{SocketAddr, TcpListener as Listener};
 use std::sync::Arc;
 use std::time::Duration;
 
+use skep_async::boxed;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
@@ -56,7 +57,7 @@ pub(crate) async fn run(shared: Arc<Shared>, mut config: WorkerConfig) {
                 listen(&mut accepting, &ports, &accepted);
             }
             Some((stream, peer, port)) = incoming.recv() => {
-                connections.spawn(host.clone().serve(stream, peer, port));
+                connections.spawn(boxed(host.clone().serve(stream, peer, port)));
             }
             Some(_) = connections.join_next(), if !connections.is_empty() => {}
             tasks = gone.recv() => match tasks {
@@ -98,7 +99,7 @@ fn listen(
         let own = tune(listener).and_then(|()| TcpListener::from_std(listener.try_clone()?));
         match own {
             Ok(own) => {
-                let task = tokio::spawn(accept(own, *port, accepted.clone()));
+                let task = skep_async::spawn(accept(own, *port, accepted.clone()));
                 accepting.insert(*port, (Arc::clone(listener), task.abort_handle()));
             }
             Err(error) => tracing::error!(port, %error, "failed to listen on a port"),

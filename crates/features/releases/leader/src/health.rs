@@ -6,12 +6,12 @@ use std::sync::Arc;
 use prost_types::{Duration, Timestamp};
 use skep_manager::support::{Mode, availability, is_dirty, is_down, is_live, meets_constraints};
 use skep_objects::TaskRow;
+use skep_objects::release::Condition;
 use skep_objects::swarmkit::node_spec::Availability;
 use skep_objects::swarmkit::task_status::RuntimeStatus;
 use skep_objects::swarmkit::update_status::UpdateState;
 use skep_objects::swarmkit::{Service, ServiceSpec, Task, TaskState};
 use skep_objects::task_state::LISTENER_TIMEOUT;
-use skep_release::Condition;
 use skep_store::View;
 
 use crate::specs;

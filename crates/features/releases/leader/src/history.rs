@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use skep_manager::support::keep_images;
+use skep_objects::release::{Release, State};
 use skep_objects::swarmkit::ServiceSpec;
-use skep_release::{Release, State};
 use skep_store::records::{NamedRecord as _, Protobuf, Record as _};
 use skep_store::{StoreObject as _, Tx, TxError, View};
 

@@ -1,8 +1,8 @@
 //! What a manager's API sends to the leader.
 
 use serde::{Deserialize, Serialize};
+use skep_objects::release::{Dependencies, Options, RollbackRequest};
 use skep_objects::swarmkit::{ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec};
-use skep_release::{Dependencies, Options, RollbackRequest};
 use skep_store::records::Protobuf;
 
 #[derive(Debug, Serialize, Deserialize)]

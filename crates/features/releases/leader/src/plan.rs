@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use skep_manager::support::ControlError;
 use skep_objects::project_files::mount_target;
+use skep_objects::release::Condition;
 use skep_objects::swarmkit::{ServiceSpec, port_config::PublishMode};
-use skep_release::Condition;
 use skep_store::View;
 
 use crate::health::Health;

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use skep_manager::support::ControlError;
+use skep_objects::release::{Dependencies, Options, Release, State};
 use skep_objects::swarmkit::ServiceSpec;
-use skep_release::{Dependencies, Options, Release, State};
 use skep_store::records::{Json, NamedRecord, Protobuf, Record};
 use skep_store::{TxError, View};
 

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use skep_manager::LeaderServices;
 use skep_manager::support::HookStatus;
+use skep_objects::release::{Condition, State};
 use skep_objects::swarmkit::Task;
 use skep_objects::swarmkit::update_status::UpdateState;
-use skep_release::{Condition, State};
 use skep_store::records::NamedRecord as _;
 use skep_store::{Tx, View};
 

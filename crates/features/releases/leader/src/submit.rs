@@ -4,7 +4,7 @@ use prost::Message as _;
 use skep_manager::LeaderServices;
 use skep_manager::support::{ControlError, hold_back_image, make_newest};
 use skep_objects::project_files::mount_target;
-use skep_release::{Options, Release, RollbackRequest, State};
+use skep_objects::release::{Options, Release, RollbackRequest, State};
 use skep_store::records::NamedRecord as _;
 use skep_store::{StoreObject as _, Tx};
 

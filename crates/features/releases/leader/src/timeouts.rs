@@ -1,6 +1,6 @@
 //! Decides how long a running release keeps waiting. Times are milliseconds since 1970.
 
-use skep_release::PROGRESS_TIMEOUT_SECONDS;
+use skep_objects::release::PROGRESS_TIMEOUT_SECONDS;
 
 use crate::health::{Health, allowed_pause, created_at};
 use crate::records::{Progress, Stage};

@@ -6,6 +6,7 @@ use std::sync::atomic::AtomicBool;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use parking_lot::Mutex;
+use skep_async::boxed;
 use skep_engine::Engine;
 use skep_engine::volume::Volumes;
 use skep_lease::messages::NodeMessage;
@@ -97,11 +98,11 @@ impl Context {
         let Some(channel) = self.managers.lock().clone() else {
             return;
         };
-        self.runtime.spawn(async move {
+        self.runtime.spawn(boxed(async move {
             if let Err(error) = tell(channel, &message).await {
                 debug!(%error, "lease request to the managers failed");
             }
-        });
+        }));
     }
 }
 

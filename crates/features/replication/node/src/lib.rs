@@ -113,7 +113,7 @@ impl NodeService for ReplicationNode {
         let is_primary = |it: &Volume| it.state.lock().lease_state.is_primary();
         self.wind_down(LEAVE_TIMEOUT, is_primary).await;
         let (volumes, service) = (self.volumes(), Arc::clone(&self));
-        let _ = tokio::task::spawn_blocking(move || service.apply(Assignments::default())).await;
+        let _ = skep_async::spawn_blocking(move || service.apply(Assignments::default())).await;
         let retired = volumes.iter().map(|volume| volume.stop.cancelled());
         let _ = timeout(LEAVE_TIMEOUT, futures::future::join_all(retired)).await;
         self.end_threads().await;
@@ -125,7 +125,7 @@ impl ReplicationNode {
         let context = Arc::new(context);
         let all = AllVolumes::default();
         let (mut leaving, woken) = (context.volumes.users_leaving(), Arc::clone(&all));
-        let users = tokio::spawn(async move {
+        let users = skep_async::spawn(async move {
             while leaving.changed().await.is_ok() {
                 woken
                     .lock()

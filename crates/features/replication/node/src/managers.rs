@@ -5,10 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use skep_agent::ManagerSession;
+use skep_grpc::Streaming;
 use skep_lease::messages::{Assignments, Hello, NodeMessage};
 use skep_rpc::skep_v1::copies_client::CopiesClient;
 use tonic::transport::Channel;
-use tonic::{Code, Status, Streaming};
+use tonic::{Code, Status};
 
 use super::ReplicationNode;
 use super::context::{Context, tell};
@@ -68,7 +69,7 @@ impl ReplicationNode {
                 }
             }
             let service = Arc::clone(self);
-            let _ = tokio::task::spawn_blocking(move || service.apply(assignments)).await;
+            let _ = skep_async::spawn_blocking(move || service.apply(assignments)).await;
             self.context.status.succeeded();
         }
     }

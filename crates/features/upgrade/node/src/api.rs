@@ -2,9 +2,9 @@
 
 use http::{Method, StatusCode};
 use skep_api::{ApiError, Call, Daemon, Feature, Response, Result, Role, Route, Setup, call};
+use skep_client::upgrade::Status;
 use skep_objects::ErrorKind;
 use skep_objects::api::route::AuditInput;
-use skep_upgrade_protocol::Status;
 use tokio_util::io::ReaderStream;
 
 use crate::problems::UpgradeProblems;

@@ -6,10 +6,10 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use skep_client::upgrade::{DIRECTORY, MAX_FILE_BYTES, Outcome, Phase, SCRIPT, Status, digest_of};
 use skep_files::Durability;
 use skep_objects::ErrorKind;
 use skep_supervisor::{Degradation, ServiceState, Supervisor};
-use skep_upgrade_protocol::{DIRECTORY, MAX_FILE_BYTES, Outcome, Phase, SCRIPT, Status, digest_of};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio::process::Command;
 use tokio::sync::OnceCell;

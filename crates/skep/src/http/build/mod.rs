@@ -68,7 +68,7 @@ where
     }
     let headers = call.headers().clone();
     let upgrade = hyper::upgrade::on(&mut call.request);
-    tokio::spawn(async move {
+    skep_async::spawn(async move {
         match upgrade.await {
             Ok(connection) => work(headers, TokioIo::new(connection)).await,
             Err(error) => tracing::debug!(%error, "upgrading the connection to a stream failed"),

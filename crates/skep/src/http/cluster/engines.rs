@@ -103,13 +103,13 @@ pub async fn forward(call: Call, node: &str, rest: &str) -> Result<Response> {
     }
     let begun = hyper::client::conn::http1::handshake(TokioIo::new(io));
     let (mut sender, connection) = begun.await.map_err(lost)?;
-    tokio::spawn(connection.with_upgrades());
+    skep_async::spawn(connection.with_upgrades());
     let mut answer = sender.send_request(onward).await.map_err(lost)?;
     if answer.status() == StatusCode::SWITCHING_PROTOCOLS
         && let Some(upgrade) = upgrade
     {
         let theirs = hyper::upgrade::on(&mut answer);
-        tokio::spawn(async move {
+        skep_async::spawn(async move {
             if let (Ok(ours), Ok(theirs)) = tokio::join!(upgrade, theirs) {
                 skep_client::relay(TokioIo::new(ours), TokioIo::new(theirs)).await;
             }

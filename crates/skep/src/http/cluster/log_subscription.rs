@@ -5,13 +5,14 @@ use std::time::{Duration, SystemTime};
 
 use futures::{StreamExt, stream};
 use skep_engine::BoxStream;
+use skep_grpc::Streaming;
 use skep_manager::DeliveryProgress;
 use skep_node::{SwarmError, SwarmNode};
 use skep_objects::swarmkit::{SubscribeLogsMessage, SubscribeLogsRequest};
 use skep_objects::timestamp::unix_nanos;
 use skep_rpc::{Backoff, BootstrapError, kind_of, rpc_text, swarmkit::logs_client::LogsClient};
 use tokio::time::{Instant, sleep, timeout_at};
-use tonic::{Status, Streaming};
+use tonic::Status;
 
 use crate::http::error::{ApiError, Result};
 
@@ -90,14 +91,14 @@ impl Follower {
     }
 }
 
-fn client(node: &SwarmNode) -> Result<LogsClient<tonic::transport::Channel>> {
+fn client(node: &SwarmNode) -> Result<LogsClient> {
     let channel = skep_rpc::connect_local(&node.local_dialer()?);
     let channel = channel.map_err(|e| SwarmError::from(BootstrapError::from(e)))?;
     Ok(LogsClient::new(channel).max_decoding_message_size(usize::MAX))
 }
 
 async fn subscribe(
-    mut client: LogsClient<tonic::transport::Channel>,
+    mut client: LogsClient,
     request: SubscribeLogsRequest,
 ) -> Result<Streaming<SubscribeLogsMessage>> {
     let answer = client.subscribe_logs(request).await.map_err(refusal)?;

@@ -186,7 +186,7 @@ async fn list(call: Call) -> Result<Response> {
 
 /// Runs what reads or writes disks off the async threads.
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T> {
-    let done = tokio::task::spawn_blocking(work).await;
+    let done = skep_async::spawn_blocking(work).await;
     done.map_err(|err| ApiError::internal(format!("background task failed: {err}")))
 }
 

@@ -92,7 +92,7 @@ pub async fn load(call: Call) -> Result<Response> {
             let loaded = images.load(reader, &platforms, &layers, &progress);
             loaded.map(drop)
         };
-        tokio::task::spawn_blocking(load)
+        skep_async::spawn_blocking(load)
             .await
             .unwrap_or(Err(ImageError::Interrupted))
     };
@@ -133,7 +133,7 @@ async fn import(call: Call) -> Result<Response> {
             progress.status(image.id());
             Ok(())
         };
-        tokio::task::spawn_blocking(import)
+        skep_async::spawn_blocking(import)
             .await
             .unwrap_or(Err(ImageError::Interrupted))
     };

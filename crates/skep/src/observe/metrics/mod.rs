@@ -14,6 +14,7 @@ use http_body_util::Full;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use prometheus::TextEncoder;
+use skep_client::Io;
 use skep_engine::Engine;
 use skep_manager::metrics::{self, MetricFamily};
 use skep_node::SwarmNode;
@@ -51,31 +52,28 @@ pub async fn spawn(
             return None;
         }
     };
-    tokio::spawn(count_events(metrics.engine.clone(), stop.clone()));
-    Some(tokio::spawn(async move {
+    skep_async::spawn(count_events(metrics.engine.clone(), stop.clone()));
+    Some(skep_async::spawn(async move {
         loop {
             let accepted = tokio::select! {
                 () = stop.cancelled() => return,
                 accepted = listener.accept() => accepted,
             };
             let Ok((io, _)) = accepted else { continue };
-            tokio::spawn(connection(metrics.clone(), TokioIo::new(io)));
+            skep_async::spawn(connection(metrics.clone(), Box::new(io)));
         }
     }))
 }
 
 /// Answers the requests of one connection.
-async fn connection(
-    metrics: Metrics,
-    io: impl hyper::rt::Read + hyper::rt::Write + Unpin + Send + 'static,
-) {
+async fn connection(metrics: Metrics, io: Box<dyn Io>) {
     let service = service_fn(move |request: http::Request<_>| {
         let metrics = metrics.clone();
         async move { Ok::<_, Infallible>(answer(&metrics, request.uri().path()).await) }
     });
     let builder = hyper::server::conn::http1::Builder::new();
     // A metrics client may disconnect at any time.
-    let _ = builder.serve_connection(io, service).await;
+    let _ = builder.serve_connection(TokioIo::new(io), service).await;
 }
 
 /// Events since metrics are served: there is one such server in a process.
@@ -124,7 +122,7 @@ impl Metrics {
             String::new()
         });
         let socket = self.engine.config().exec_root.join(skep_proxy::SOCKET);
-        let names = tokio::task::spawn_blocking(move || names(&socket)).await;
+        let names = skep_async::spawn_blocking(move || names(&socket)).await;
         text.push_str(&names.unwrap_or_default());
         text
     }

@@ -7,8 +7,8 @@ use std::os::fd::AsRawFd as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
+use skep_async::boxed;
 use skep_plugin::{Capability, Plugin, TIMEOUT};
 use tokio::net::UnixListener;
 use tokio::task::{AbortHandle, JoinSet};
@@ -60,7 +60,9 @@ pub async fn serve(metrics: Metrics, stop: CancellationToken) {
     }
     let mut told = JoinSet::new();
     for reader in readers.into_values() {
-        told.spawn(async move { tell(&reader.plugin, "StopMetrics", STOP_TIMEOUT).await });
+        told.spawn(boxed(async move {
+            tell(&reader.plugin, "StopMetrics", STOP_TIMEOUT).await
+        }));
     }
     while told.join_next().await.is_some() {}
 }
@@ -86,9 +88,9 @@ async fn begin(metrics: &Metrics, plugin: Plugin) -> Option<Reader> {
         }
     };
     let served = metrics.clone();
-    let server = tokio::spawn(async move {
+    let server = skep_async::spawn(async move {
         while let Ok((io, _)) = listener.accept().await {
-            tokio::spawn(connection(served.clone(), TokioIo::new(io)));
+            skep_async::spawn(connection(served.clone(), Box::new(io)));
         }
     });
     let reader = Reader {

@@ -97,9 +97,8 @@ impl UsageHistory {
         loop {
             ticks.tick().await;
             let reader = meter.clone();
-            let read = tokio::task::spawn_blocking(move || {
-                (reader.read(), host::traffic(), host::disks())
-            });
+            let read =
+                skep_async::spawn_blocking(move || (reader.read(), host::traffic(), host::disks()));
             let (load, (received, sent), (disk_read, written)) = read.await.unwrap_or_default();
             let at = millis();
             // The meter tells a rate, and the series wants a counter.

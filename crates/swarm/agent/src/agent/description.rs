@@ -26,7 +26,7 @@ impl Describer {
 
     pub async fn read(&self) -> NodeDescription {
         let executor = Arc::clone(&self.executor);
-        let mut reading = tokio::task::spawn_blocking(move || executor.describe());
+        let mut reading = skep_async::spawn_blocking(move || executor.describe());
         let last = self.last.lock().clone();
         let read = match (tokio::time::timeout(READ_TIMEOUT, &mut reading).await, last) {
             (Ok(read), _) => read,

@@ -148,8 +148,8 @@ impl Agent {
             services: services.clone(),
             state: sender,
         };
-        let sessions = tokio::spawn(sessions.run(stop.clone()));
-        tokio::spawn(stop.clone().run_until_cancelled_owned(probes));
+        let sessions = skep_async::spawn(sessions.run(stop.clone()));
+        skep_async::spawn(stop.clone().run_until_cancelled_owned(probes));
         Ok(Self {
             worker,
             state,
@@ -221,7 +221,7 @@ fn start_services(config: &AgentConfig, port: &Arc<NodePort>) -> (RunningService
     let (services, identity) = (services.unwrap_or_default(), config.identity.clone());
     let serving = services.clone();
     let accept = move |stream| serving.clone().accept(identity.clone(), stream);
-    (services, tokio::spawn(Arc::clone(port).run(accept)))
+    (services, skep_async::spawn(Arc::clone(port).run(accept)))
 }
 
 /// Connections from other nodes are dropped, and those nodes continue elsewhere.

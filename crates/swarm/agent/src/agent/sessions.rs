@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use skep_async::boxed;
 use skep_objects::swarmkit::{NodeDescription, Peer, SessionMessage};
 use skep_rpc::{Backoff, LocalDialer, NodeIdentity, Remotes};
 use tokio::runtime::Handle;
@@ -225,7 +226,9 @@ impl Sessions {
         *last = LastDial::Remote(peer.addr.clone());
         let runtime = self.thread.handle().await.map_err(SessionError::Thread)?;
         let (addr, identity) = (peer.addr.clone(), self.identity.clone());
-        let connecting = runtime.spawn(async move { skep_rpc::connect(&addr, &identity).await });
+        let connecting = runtime.spawn(boxed(
+            async move { skep_rpc::connect(&addr, &identity).await },
+        ));
         let connected = AbortOnDropHandle::new(connecting).await;
         match connected.map_err(|error| SessionError::Thread(error.into()))? {
             Ok(channel) => Ok((channel, runtime)),

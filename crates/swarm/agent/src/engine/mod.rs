@@ -253,13 +253,13 @@ impl Executor for EngineExecutor {
     async fn endpoints_of(&self, network_id: &str) -> NetworkEndpoints {
         // It waits for whatever is changing the kernel's network.
         let (host, id) = (self.host.clone(), network_id.to_owned());
-        let read = tokio::task::spawn_blocking(move || host.engine.networks().endpoints_of(&id));
+        let read = skep_async::spawn_blocking(move || host.engine.networks().endpoints_of(&id));
         read.await.unwrap_or_default()
     }
 
     async fn endpoint_tables(&self) -> Vec<NetworkEndpoints> {
         let host = self.host.clone();
-        let read = tokio::task::spawn_blocking(move || host.engine.networks().endpoint_tables());
+        let read = skep_async::spawn_blocking(move || host.engine.networks().endpoint_tables());
         read.await.unwrap_or_default()
     }
 

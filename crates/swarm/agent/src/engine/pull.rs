@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use skep_async::boxed;
 use skep_image::{GcState, ImageError, Images, Progress, PullOptions, RegistryAuth};
 use skep_objects::ErrorKind;
 use skep_objects::platform::Platform;
@@ -201,7 +202,7 @@ impl Puller {
         let reference = reference.clone();
         let mut probes = self.probes.lock();
         while probes.try_join_next().is_some() {}
-        probes.spawn(async move {
+        probes.spawn(boxed(async move {
             let ask = images.distribution(&reference, &auth);
             let answer = tokio::time::timeout(RESULT_LIFETIME, ask).await;
             // Any answer counts, even a refusal: the registry responds.
@@ -214,7 +215,7 @@ impl Puller {
             if answered {
                 silent.domains.remove(&domain);
             }
-        });
+        }));
     }
 }
 
@@ -270,7 +271,7 @@ mod tests {
         let image = Reference::parse(&image).unwrap();
         let connections = Arc::new(AtomicUsize::new(0));
         let counted = Arc::clone(&connections);
-        let serving = tokio::spawn(async move {
+        let serving = skep_async::spawn(async move {
             while registry.accept().await.is_ok() {
                 counted.fetch_add(1, Ordering::Relaxed);
             }

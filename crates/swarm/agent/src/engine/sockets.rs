@@ -106,7 +106,7 @@ impl Reader {
 
     async fn read(&mut self, scope: Scope) -> Sockets {
         let (pid, netlink) = (self.pid, self.netlink.take());
-        let read = tokio::task::spawn_blocking(move || {
+        let read = skep_async::spawn_blocking(move || {
             let mut netlink = netlink.or_else(|| TcpSockets::of_process(pid))?;
             Some((Sockets::read_netlink(&mut netlink, scope)?, netlink))
         });

@@ -66,7 +66,7 @@ impl GossipTask {
                 .map(|it| it.config().exec_root.clone())
                 .as_deref(),
         );
-        let running = tokio::spawn(part.run(saved, leave.clone()));
+        let running = skep_async::spawn(part.run(saved, leave.clone()));
         GossipTask { leave, running }
     }
 

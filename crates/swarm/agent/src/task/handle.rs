@@ -74,7 +74,7 @@ impl TaskHandle {
             }
             actor.run(receiver).await;
         };
-        tokio::spawn(run.instrument(span));
+        skep_async::spawn(run.instrument(span));
         handle
     }
 

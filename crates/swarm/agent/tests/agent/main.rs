@@ -107,7 +107,7 @@ async fn managers_that_fail_are_tried_in_turn() {
         let node_id = format!("manager{number}");
         managers.push((Peer { node_id, addr }, 1));
         let tried = tried.clone();
-        tokio::spawn(async move {
+        skep_async::spawn(async move {
             // The connection is closed at once, so no session opens.
             while listener.accept().await.is_ok() {
                 let _ = tried.send(number);

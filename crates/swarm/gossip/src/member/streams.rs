@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ring::rand::SystemRandom;
+use skep_async::boxed;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, mpsc, oneshot};
@@ -72,13 +73,13 @@ impl Streams {
             return;
         };
         let (keys, events) = (Arc::clone(&self.keys), self.events.clone());
-        self.tasks.spawn(async move {
+        self.tasks.spawn(boxed(async move {
             let served = timeout(LIMIT, serve(stream, &keys, &events)).await;
             if let Ok(Err(error)) = served {
                 tracing::trace!(%error, "a gossip stream ended early");
             }
             drop(permit);
-        });
+        }));
     }
 
     /// Sends a message, and reads the answer if there is to be one.
@@ -87,7 +88,7 @@ impl Streams {
         let permit = Arc::clone(&self.opened).try_acquire_owned();
         let sealed = seal_stream(&self.keys, nonce, message);
         let (keys, events) = (Arc::clone(&self.keys), self.events.clone());
-        self.tasks.spawn(async move {
+        self.tasks.spawn(boxed(async move {
             let answer = match (permit, sealed) {
                 (Ok(_permit), Some(sealed)) => {
                     let exchanged = ask(to, &sealed, &keys, exchange != Exchange::OneWay);
@@ -102,7 +103,7 @@ impl Streams {
                 answer,
             };
             let _ = events.send(ended).await;
-        });
+        }));
     }
 }
 

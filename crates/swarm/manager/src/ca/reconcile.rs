@@ -247,7 +247,7 @@ mod tests {
         let (_, mut watch) = store.watch();
         let begun = Instant::now();
         let stop = CancellationToken::new();
-        let running = tokio::spawn(run(store.clone(), stop.clone()));
+        let running = skep_async::spawn(run(store.clone(), stop.clone()));
         let mut view = store.view();
         while !is_asked_to_renew(view.node("n").unwrap()) {
             view = watch.recv_commit().await.unwrap().view;

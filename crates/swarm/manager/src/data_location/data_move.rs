@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
-use skep_local_data::{Phase, Progress};
 use skep_objects::swarmkit::Task;
+use skep_objects::volume_moves::{Phase, Progress};
 use skep_store::View;
 use skep_store::records::{Json, NamedRecord, Record};
 

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
-use skep_local_data::Content;
 use skep_objects::capabilities::Capability;
 use skep_objects::swarmkit::Node;
+use skep_objects::volume_moves::Content;
 use skep_store::View;
 use skep_store::records::{Json, NamedRecord, Record};
 

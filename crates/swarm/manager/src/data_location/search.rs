@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use skep_lease::replica_set::mounts;
-use skep_local_data::Content;
 use skep_objects::swarmkit::{Node, Task, node_status::State};
+use skep_objects::volume_moves::Content;
 use skep_store::records::NamedRecord as _;
 use skep_store::{StoreObject as _, Tx, TxError, View};
 

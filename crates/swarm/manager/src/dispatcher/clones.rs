@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use skep_async::boxed;
 use skep_objects::problems::CLONED_NODE;
 use skep_objects::swarmkit::Node;
 use skep_objects::swarmkit::node_status::State;
@@ -64,7 +65,7 @@ impl Dispatcher {
                 clones.insert(node.id.clone(), clone);
                 let report = Arc::clone(self).report_clone(node.id.clone());
                 self.tasks
-                    .spawn(self.stop.clone().run_until_cancelled_owned(report));
+                    .spawn(boxed(self.stop.clone().run_until_cancelled_owned(report)));
             }
             _ => return Ok(()),
         }

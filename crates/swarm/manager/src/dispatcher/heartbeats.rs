@@ -4,11 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::stream::{BoxStream, Stream, StreamExt as _, TryStreamExt as _};
+use skep_grpc::Streaming;
 use skep_objects::swarmkit::{HeartbeatRequest, HeartbeatResponse};
 use skep_objects::timestamp::duration_message;
 use skep_rpc::{caller_of, skep_v1::liveness_server::Liveness};
 use tokio::time::Instant;
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{Request, Response, Status};
 
 use super::Dispatcher;
 use super::server::DispatcherServer;

@@ -87,7 +87,7 @@ fn excuse_restarting_node(
     probe.take_if(|(probed, _)| Some(probed.as_str()) != node);
     let Some(node) = node else { return };
     let (_, loss) = probe.get_or_insert_with(|| {
-        let task = tokio::spawn(hosts::await_loss(dispatcher.clone(), node.to_owned()));
+        let task = skep_async::spawn(hosts::await_loss(dispatcher.clone(), node.to_owned()));
         (node.to_owned(), AbortOnDropHandle::new(task))
     });
     if !loss.is_finished() {

@@ -32,6 +32,7 @@ mod tests;
 use std::sync::Arc;
 
 use parking_lot::{Mutex, MutexGuard};
+use skep_async::boxed;
 use skep_objects::swarmkit::{Cluster, EncryptionKey, WeightedPeer};
 use skep_plugin::Plugins;
 use skep_store::{Store, View};
@@ -127,21 +128,21 @@ impl Dispatcher {
         });
         let stop = &dispatcher.stop;
         let tasks = &dispatcher.tasks;
-        tasks.spawn(
+        tasks.spawn(boxed(
             stop.clone()
                 .run_until_cancelled_owned(router::run(dispatcher.clone(), watch)),
-        );
-        tasks.spawn(
+        ));
+        tasks.spawn(boxed(
             stop.clone()
                 .run_until_cancelled_owned(liveness::run(dispatcher.clone())),
-        );
-        tasks.spawn(
+        ));
+        tasks.spawn(boxed(
             stop.clone()
                 .run_until_cancelled_owned(statuses::run(dispatcher.clone())),
-        );
+        ));
         if let Some(known) = takeover {
             let probes = known_hosts::probe_all(dispatcher.clone(), known);
-            tasks.spawn(stop.clone().run_until_cancelled_owned(probes));
+            tasks.spawn(boxed(stop.clone().run_until_cancelled_owned(probes)));
         }
         dispatcher
     }

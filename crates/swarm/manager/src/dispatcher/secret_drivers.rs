@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use skep_backoff::Backoff;
+use skep_async::{Backoff, boxed};
 use skep_objects::swarmkit::{
     AssignmentChange, Secret, Task, assignment::Item, assignment_change::AssignmentAction,
     task_spec::Runtime,
@@ -40,7 +40,7 @@ impl SecretFetches {
             };
             let (plugins, secret) = (plugins.clone(), secret.clone());
             let request = request(&secret, task);
-            self.0.spawn(fetch(plugins, secret, request));
+            self.0.spawn(boxed(fetch(plugins, secret, request)));
             false
         });
         if self.0.len() == before {

@@ -3,6 +3,7 @@
 use std::{pin::Pin, sync::Arc};
 
 use futures::Stream;
+use skep_async::boxed;
 use skep_objects::{
     swarmkit::{
         AssignmentsMessage, AssignmentsRequest, HeartbeatRequest, HeartbeatResponse,
@@ -118,7 +119,8 @@ impl Dispatcher {
                 session.clone(),
             );
             let watch = watch.instrument(session.span.clone());
-            self.tasks.spawn(ended.run_until_cancelled_owned(watch));
+            self.tasks
+                .spawn(boxed(ended.run_until_cancelled_owned(watch)));
         }
         Ok(session)
     }

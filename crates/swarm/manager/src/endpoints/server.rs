@@ -3,6 +3,8 @@
 use std::{collections::BTreeMap, pin::Pin, sync::Arc};
 
 use futures::{Stream, StreamExt};
+use skep_async::boxed;
+use skep_grpc::Streaming;
 use skep_objects::skep_v1::{EndpointsAck, EndpointsMessage};
 use skep_rpc::{caller_of, skep_v1::endpoints_server::Endpoints};
 use skep_store::{Store, View, Watch};
@@ -15,7 +17,7 @@ use tokio::{
 };
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{Request, Response, Status};
 
 use super::hub::{Hub, StreamId};
 use crate::{dispatcher::Dispatcher, leader_part::LeaderPart, usage::UsageBook};
@@ -58,10 +60,10 @@ impl EndpointTables {
         let (commands, inbox) = mpsc::channel(MAX_COMMANDS_PER_ROUND);
         let (ended, endings) = mpsc::unbounded_channel();
         let (stop, tasks) = (CancellationToken::new(), TaskTracker::new());
-        tasks.spawn(
+        tasks.spawn(boxed(
             stop.clone()
                 .run_until_cancelled_owned(run(view, watch, inbox, endings)),
-        );
+        ));
         tasks.close();
         Arc::new(Self {
             commands,
@@ -189,7 +191,7 @@ impl Endpoints for EndpointsServer {
             session: first.session_id,
             id,
         };
-        tokio::spawn(
+        skep_async::spawn(
             session
                 .ended
                 .clone()

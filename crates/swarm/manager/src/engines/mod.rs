@@ -17,11 +17,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
+use skep_grpc::Streaming;
 use skep_objects::problems::Problem;
 use skep_objects::skep_v1::{EngineRequest, HostLoad, NodeLoad, TunnelPart};
 use skep_store::View;
 use tokio::sync::{mpsc, oneshot};
-use tonic::{Status, Streaming};
+use tonic::Status;
 
 use self::health::NodeHealth;
 

@@ -3,6 +3,7 @@
 use std::{pin::Pin, sync::Arc};
 
 use futures::{Stream, StreamExt};
+use skep_grpc::Streaming;
 use skep_objects::skep_v1::{
     EngineAttendance, EngineRequest, LoadsRequest, LoadsResponse, TunnelPart,
 };
@@ -10,7 +11,7 @@ use skep_rpc::{caller_of, skep_v1::engines_server};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::{ReceiverStream, UnboundedReceiverStream};
 use tokio_util::sync::CancellationToken;
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{Request, Response, Status};
 
 use super::{Engines, NodeEnd};
 use crate::{
@@ -72,7 +73,7 @@ impl engines_server::Engines for EnginesServer {
             number,
         };
         let ended = session.ended.clone();
-        tokio::spawn(ended.run_until_cancelled_owned(reader.run(said)));
+        skep_async::spawn(ended.run_until_cancelled_owned(reader.run(said)));
         let requests = UnboundedReceiverStream::new(requests);
         let requests = requests.take_until(session.ended.cancelled_owned());
         Ok(Response::new(Box::pin(requests)))
@@ -104,7 +105,7 @@ impl engines_server::Engines for EnginesServer {
         let whole = CancellationToken::new();
         // The tunnel ends with the response stream, whose reader may have gone without notice.
         let guard = whole.clone().drop_guard();
-        tokio::spawn(whole.run_until_cancelled_owned(async move {
+        skep_async::spawn(whole.run_until_cancelled_owned(async move {
             loop {
                 let part = match wanted.message().await {
                     Ok(Some(part)) => part,

@@ -37,7 +37,7 @@ impl Engines {
                 }
             }
         };
-        tokio::spawn(async move {
+        skep_async::spawn(async move {
             tokio::select! {
                 () = requests => {}
                 () = answers => {}

@@ -120,7 +120,7 @@ mod tests {
         store.update(|tx| tx.create_cluster(cluster)).await.unwrap();
         store.refuse(skep_store::CommitError::Transferring);
         let stop = CancellationToken::new();
-        let keys = tokio::spawn(run(store.clone(), stop.clone()));
+        let keys = skep_async::spawn(run(store.clone(), stop.clone()));
         tokio::time::sleep(ROTATION + Duration::from_secs(60)).await;
         let (_, mut watch) = store.watch();
         store.accept_up_to(usize::MAX);

@@ -7,6 +7,7 @@ pub mod seed;
 use std::sync::Arc;
 use std::time::Duration;
 
+use skep_async::boxed;
 use skep_objects::swarmkit::WeightedPeer;
 use skep_plugin::Plugins;
 use skep_rpc::{NodeIdentity, swarmkit::control_server::Control};
@@ -111,11 +112,19 @@ impl Leader {
         parts.logs.set(Some(logs.clone()));
         parts.dispatcher.set(Some(dispatcher.clone()));
         let loops = LeaderLoops::spawn(store.clone(), loops);
-        tasks.spawn(signing::run(store.clone(), identity.clone(), stop.clone()));
-        tasks.spawn(reconcile::run(store.clone(), stop.clone()));
-        tasks.spawn(keys::run(store.clone(), stop.clone()));
-        tasks.spawn(roles::run(store.clone(), quorum, stop.clone()));
-        tasks.spawn(network_plugins::run(store.clone(), plugins, stop.clone()));
+        tasks.spawn(boxed(signing::run(
+            store.clone(),
+            identity.clone(),
+            stop.clone(),
+        )));
+        tasks.spawn(boxed(reconcile::run(store.clone(), stop.clone())));
+        tasks.spawn(boxed(keys::run(store.clone(), stop.clone())));
+        tasks.spawn(boxed(roles::run(store.clone(), quorum, stop.clone())));
+        tasks.spawn(boxed(network_plugins::run(
+            store.clone(),
+            plugins,
+            stop.clone(),
+        )));
         Self {
             parts,
             dispatcher,
@@ -143,9 +152,9 @@ impl Leader {
         for service in services.iter() {
             let (service, term) = (service.clone(), term.clone());
             let status = services.supervisor.register(service.name());
-            self.tasks.spawn(async move {
+            self.tasks.spawn(boxed(async move {
                 supervise(&status, &term.stop, || service.run(&term, &status)).await;
-            });
+            }));
         }
     }
 

@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use parking_lot::{Mutex, MutexGuard};
+use skep_async::boxed;
 use skep_objects::swarmkit::{
     LogContext, LogSelector, LogSubscriptionOptions, SubscribeLogsMessage, SubscriptionMessage,
     Task,
@@ -54,7 +55,9 @@ impl LogBroker {
             stop: CancellationToken::new(),
             tasks: TaskTracker::new(),
         });
-        broker.tasks.spawn(broker.clone().follow_nodes(watch));
+        broker
+            .tasks
+            .spawn(boxed(broker.clone().follow_nodes(watch)));
         broker
     }
 
@@ -83,7 +86,7 @@ impl LogBroker {
         self.state()
             .subscriptions
             .insert(subscription.id.clone(), subscription.clone());
-        self.tasks.spawn(self.clone().drive(subscription));
+        self.tasks.spawn(boxed(self.clone().drive(subscription)));
         Ok(receiver)
     }
 

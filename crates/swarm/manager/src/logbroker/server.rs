@@ -7,6 +7,7 @@ use std::{
 };
 
 use futures::{Stream, StreamExt};
+use skep_grpc::Streaming;
 use skep_objects::swarmkit::{
     ListenSubscriptionsRequest, PublishLogsMessage, PublishLogsResponse, SubscribeLogsMessage,
     SubscribeLogsRequest, SubscriptionMessage,
@@ -16,7 +17,7 @@ use skep_rpc::{
     swarmkit::{log_broker_server, logs_server::Logs},
 };
 use tokio_stream::wrappers::{ReceiverStream, UnboundedReceiverStream};
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{Request, Response, Status};
 
 use super::{broker::LogBroker, subscription::Subscription};
 use crate::{dispatcher::Dispatcher, leader_part::LeaderPart};

@@ -61,7 +61,7 @@ impl LeaderLoops {
     #[must_use]
     pub fn spawn(store: Store, config: LoopsConfig) -> Self {
         let stop = CancellationToken::new();
-        let task = tokio::spawn(run(store, config, stop.clone()));
+        let task = skep_async::spawn(run(store, config, stop.clone()));
         Self {
             stop,
             task: Some(task),

@@ -8,7 +8,7 @@ use std::{
 };
 
 use futures::future::BoxFuture;
-use skep_backoff::Backoff;
+use skep_async::Backoff;
 use skep_objects::swarmkit::*;
 use skep_rpc::{Leader, LeaderLink as _, swarmkit::control_server::Control};
 use skep_store::CommitError;

@@ -20,6 +20,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 
+use skep_async::boxed;
 use skep_rpc::swarmkit::control_server::Control;
 use skep_rpc::{Kek, Listener, LocalDialer, NodeFiles};
 use skep_store::{
@@ -102,7 +103,11 @@ impl Manager {
             store: late.clone(),
             parts: parts.clone(),
         };
-        tasks.spawn(server::serve(listener, services, stop_serving.clone()));
+        tasks.spawn(boxed(server::serve(
+            listener,
+            services,
+            stop_serving.clone(),
+        )));
         let begun = quorum.begin(quorum_config(&config, keys)).await;
         let (store, node) = match begun {
             Ok(begun) => begun,
@@ -130,9 +135,11 @@ impl Manager {
             known_hosts: Arc::default(),
             leads: leads_sender,
         };
-        tasks.spawn(leadership.run(stop_leading.clone()));
+        tasks.spawn(boxed(leadership.run(stop_leading.clone())));
         let counters = Arc::new(Counters::default());
-        tasks.spawn(counters.clone().follow(store.clone(), stop_serving.clone()));
+        tasks.spawn(boxed(
+            counters.clone().follow(store.clone(), stop_serving.clone()),
+        ));
         let forwarding = ForwardingControl::new(control, quorum.clone(), counters.clone());
         let manager = Self {
             control: Arc::new(forwarding),
@@ -164,7 +171,8 @@ impl Manager {
             };
             let work = async move { service.run_on_manager(&local).await };
             let stop = self.stop_leading.clone();
-            self.tasks.spawn(stop.run_until_cancelled_owned(work));
+            self.tasks
+                .spawn(boxed(stop.run_until_cancelled_owned(work)));
         }
     }
 

@@ -13,6 +13,7 @@ mod pools;
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 
+use skep_async::boxed;
 use skep_plugin::{PluginError, Plugins};
 use skep_rpc::Backoff;
 use skep_store::records::{Record as _, UnreadableRecord};
@@ -108,7 +109,7 @@ impl Reconcilers {
             owners: owner.into_iter().collect(),
             is_replayed: false,
         };
-        self.tasks.spawn(reconciler.run(heard));
+        self.tasks.spawn(boxed(reconciler.run(heard)));
         self.news.insert(id, news);
     }
 }

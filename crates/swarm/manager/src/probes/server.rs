@@ -3,10 +3,11 @@
 use std::{pin::Pin, sync::Arc};
 
 use futures::{Stream, StreamExt};
+use skep_grpc::Streaming;
 use skep_objects::skep_v1::{Attendance, ExamineRequest, ExamineResponse, ProbeRequest};
 use skep_rpc::{caller_of, skep_v1::probes_server};
 use tokio_stream::wrappers::UnboundedReceiverStream;
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{Request, Response, Status};
 
 use super::Probes;
 use crate::{dispatcher::Dispatcher, leader_part::LeaderPart};
@@ -46,7 +47,7 @@ impl probes_server::Probes for ProbesServer {
             number,
         };
         let ended = session.ended.clone();
-        tokio::spawn(ended.run_until_cancelled_owned(reader.run(reports)));
+        skep_async::spawn(ended.run_until_cancelled_owned(reader.run(reports)));
         let requests = UnboundedReceiverStream::new(requests);
         let requests = requests.take_until(session.ended.cancelled_owned());
         Ok(Response::new(Box::pin(requests)))

@@ -37,7 +37,7 @@ async fn everybody_is_asked_at_once_and_the_silent_are_given_up_on() {
     let (number, mut first) = probes.attend("a");
     let (_, mut second) = probes.attend("bb");
     let (_, _third) = probes.attend("ccc");
-    let examining = tokio::spawn({
+    let examining = skep_async::spawn({
         let probes = probes.clone();
         async move { probes.examine().await }
     });
@@ -79,7 +79,7 @@ async fn everybody_is_asked_at_once_and_the_silent_are_given_up_on() {
 async fn an_examination_ends_with_the_leader() {
     let probes = Probes::new(store(&["a"]).await, managers());
     let (_, mut requests) = probes.attend("a");
-    let examining = tokio::spawn({
+    let examining = skep_async::spawn({
         let probes = probes.clone();
         async move { probes.examine().await }
     });

@@ -103,11 +103,14 @@ impl Quorum {
             return Err(QuorumError::Cloned);
         }
         self.set_begun(&store, &node)?;
-        self.end_with_member(tokio::spawn(announce::announce(
+        self.end_with_member(skep_async::spawn(announce::announce(
             self.clone(),
             config.advertise_addr,
         )));
-        self.end_with_member(tokio::spawn(settings::follow(store.clone(), node.clone())));
+        self.end_with_member(skep_async::spawn(settings::follow(
+            store.clone(),
+            node.clone(),
+        )));
         if joins {
             // The user who promoted this manager relies on it from now on.
             let joined = Instant::now();
@@ -168,7 +171,7 @@ impl Quorum {
             raft.keep_entries = config.spec.log_entries_for_slow_followers;
         }
         let transport = Arc::new(PeerTransport(self.peers().clone()));
-        let started = tokio::task::spawn_blocking(move || {
+        let started = skep_async::spawn_blocking(move || {
             RaftNode::start(raft, transport, Arc::new(disk), Arc::new(SystemClock))
         });
         let (store, node) = started.await.map_err(|_| QuorumError::Begun)??;

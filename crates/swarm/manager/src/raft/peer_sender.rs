@@ -40,8 +40,8 @@ const MAX_IN_FLIGHT: usize = 4;
 pub(super) struct PeerSender {
     raft_id: u64,
     addr: String,
-    stream: QuorumClient<Channel>,
-    calls: RaftClient<Channel>,
+    stream: QuorumClient,
+    calls: RaftClient,
     waiting: MessageQueue,
     reports: Reports,
     /// False once the member has turned out not to be a skep manager.
@@ -182,7 +182,7 @@ async fn confirmation_overdue(unconfirmed_since: Option<Instant>) {
 }
 
 /// Sends one message by a call, as SwarmKit does.
-async fn call(client: &mut RaftClient<Channel>, message: Message) -> Result<(), Status> {
+async fn call(client: &mut RaftClient, message: Message) -> Result<(), Status> {
     let again = message.clone();
     let sent = client.stream_raft_message(tokio_stream::once(request(message)));
     match within(sent).await {

@@ -6,13 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock, Weak};
 
 use parking_lot::Mutex;
+use skep_async::boxed;
 use skep_objects::raftpb::{Message, MessageType};
 use skep_rpc::{NodeIdentity, swarmkit::raft_client::RaftClient};
 use skep_store::raft::{Member, Membership, RaftNode, Transport};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tonic::Status;
-use tonic::transport::Channel;
 use tracing::{debug, info};
 
 use super::peer_sender::PeerSender;
@@ -49,7 +49,7 @@ struct State {
 struct Peer {
     addr: String,
     queue: mpsc::Sender<Message>,
-    client: RaftClient<Channel>,
+    client: RaftClient,
     task: JoinHandle<()>,
 }
 
@@ -135,7 +135,7 @@ impl Peers {
         }
         let others = state.peers.values().map(|peer| peer.client.clone());
         let seeking = resolve(Arc::downgrade(self), raft_id, others.collect());
-        self.runtime.spawn(seeking);
+        self.runtime.spawn(boxed(seeking));
     }
 
     /// Ends the request for a member's address, with the address if one was found.
@@ -160,7 +160,7 @@ impl Peers {
         let client = RaftClient::new(channel.clone());
         let (queue, waiting) = mpsc::channel(MAX_WAITING_MESSAGES);
         let carrier = PeerSender::new(raft_id, addr, channel, waiting, self.reports());
-        let task = self.runtime.spawn(carrier.run());
+        let task = self.runtime.spawn(boxed(carrier.run()));
         Some(Peer {
             addr: addr.to_owned(),
             queue,
@@ -196,7 +196,9 @@ impl Transport for PeerTransport {
         };
         if message.r#type() == MessageType::Snap {
             let (client, reports) = (peer.client.clone(), peers.reports());
-            peers.runtime.spawn(send_snapshot(client, message, reports));
+            peers
+                .runtime
+                .spawn(boxed(send_snapshot(client, message, reports)));
         } else if peer.queue.try_send(message).is_err() {
             drop(state);
             peers.reports().unreachable(to);

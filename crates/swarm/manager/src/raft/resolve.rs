@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use skep_objects::swarmkit::ResolveAddressRequest;
 use skep_rpc::swarmkit::raft_client::RaftClient;
-use tonic::transport::Channel;
 use tracing::{debug, info};
 
 use super::peers::Peers;
@@ -20,7 +19,7 @@ const RESOLVE_TIMEOUT: Duration = Duration::from_secs(2);
 const ROUND_PAUSE: Duration = Duration::from_secs(1);
 
 /// Asks the members one after the other.
-pub(super) async fn resolve(peers: Weak<Peers>, raft_id: u64, others: Vec<RaftClient<Channel>>) {
+pub(super) async fn resolve(peers: Weak<Peers>, raft_id: u64, others: Vec<RaftClient>) {
     let mut found = None;
     for mut other in others {
         let call = other.resolve_address(ResolveAddressRequest { raft_id });

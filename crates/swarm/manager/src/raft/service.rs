@@ -1,12 +1,13 @@
 //! The gRPC service Raft: messages from the other members.
 
+use skep_grpc::Streaming;
 use skep_objects::raftpb::{Message, MessageType};
 use skep_objects::swarmkit::{
     ProcessRaftMessageRequest, ProcessRaftMessageResponse, ResolveAddressRequest,
     ResolveAddressResponse, StreamRaftMessageRequest, StreamRaftMessageResponse,
 };
 use skep_rpc::{Caller, caller_of, swarmkit::raft_server::Raft};
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{Request, Response, Status};
 
 use super::{Quorum, REMOVED};
 

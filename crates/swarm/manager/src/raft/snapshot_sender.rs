@@ -7,7 +7,6 @@ use bytes::Bytes;
 use skep_objects::raftpb::Message;
 use skep_objects::swarmkit::StreamRaftMessageRequest;
 use skep_rpc::swarmkit::raft_client::RaftClient;
-use tonic::transport::Channel;
 use tracing::{debug, info};
 
 use super::peers::Reports;
@@ -18,11 +17,7 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(2);
 const PIECE_BYTES: usize = 3 << 20;
 
 /// Sends a snapshot, and reports to raft whether that succeeded.
-pub(super) async fn send_snapshot(
-    mut client: RaftClient<Channel>,
-    message: Message,
-    reports: Reports,
-) {
+pub(super) async fn send_snapshot(mut client: RaftClient, message: Message, reports: Reports) {
     let raft_id = message.to();
     let pieces = pieces_of(message);
     // The whole snapshot may take as long as all pieces together.

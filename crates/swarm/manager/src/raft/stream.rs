@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use skep_grpc::Streaming;
 use skep_objects::swarmkit::{StreamRaftMessageRequest, StreamRaftMessageResponse};
 use skep_rpc::{Caller, caller_of, skep_v1::quorum_server::Quorum as QuorumApi};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{Request, Response, Status};
 
 use super::service::RaftService;
 
@@ -32,7 +33,7 @@ impl QuorumApi for RaftService {
         let stop = self.0.stopping();
         let caller = caller_of(&request)?;
         let messages = request.into_inner();
-        tokio::spawn(take(self.clone(), caller, messages, words, stop));
+        skep_async::spawn(take(self.clone(), caller, messages, words, stop));
         Ok(Response::new(ReceiverStream::new(stream)))
     }
 }

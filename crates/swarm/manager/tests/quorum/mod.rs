@@ -82,7 +82,7 @@ impl Manager {
             .add_service(quorum.stream_service())
             .add_service(quorum.membership_service())
             .add_service(quorum.health_service());
-        tokio::spawn(router.serve_with_incoming(incoming));
+        skep_async::spawn(router.serve_with_incoming(incoming));
         Manager {
             quorum,
             identity,

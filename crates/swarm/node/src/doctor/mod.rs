@@ -84,7 +84,7 @@ impl SwarmNode {
                 firewall::SwarmPorts::default()
             }
         };
-        let examined = tokio::task::spawn_blocking(move || firewall::examine(&ports)).await;
+        let examined = skep_async::spawn_blocking(move || firewall::examine(&ports)).await;
         examined.ok().flatten().into_iter().collect()
     }
 
@@ -344,7 +344,7 @@ async fn ask(addr: &str, identity: &NodeIdentity) -> Result<(), String> {
 async fn paths(targets: Vec<(String, IpAddr)>) -> Vec<Finding> {
     let mut tried = Vec::new();
     for (name, ip) in targets {
-        tried.push(tokio::task::spawn_blocking(move || match ping::ping(ip) {
+        tried.push(skep_async::spawn_blocking(move || match ping::ping(ip) {
             Ok(answers) => path(&name, ip, answers),
             Err(error) => vec![Finding::warning(
                 "path",

@@ -48,7 +48,7 @@ impl Prober for NodeProber {
         let clock = OffsetDateTime::now_utc().unix_timestamp_nanos();
         let facts = HostFacts::read(&self.config.state_dir, self.data_path_addr);
         let exchange = self.exchange(&request, &facts);
-        let packets = tokio::task::spawn_blocking(move || exchange.run());
+        let packets = skep_async::spawn_blocking(move || exchange.run());
         let targets = request.targets.iter().take(MAX_PROBES);
         let holders = targets.filter_map(|target| target.addr.parse::<IpAddr>().ok());
         let holders = holders.map(|addr| self.reach(SocketAddr::new(addr, IMAGE_PORT).to_string()));

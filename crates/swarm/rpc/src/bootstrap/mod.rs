@@ -6,7 +6,7 @@ mod unlock_key;
 use std::sync::Arc;
 use std::time::Duration;
 
-use skep_backoff::Backoff;
+use skep_async::Backoff;
 use skep_objects::ErrorKind;
 use skep_objects::swarmkit::issuance_status::State as Issuance;
 use skep_objects::swarmkit::node_spec::Availability;

@@ -100,7 +100,7 @@ pub(super) async fn creates(store: &Store, writers: usize, label: &str) -> Serie
     let tasks: Vec<_> = (0..writers)
         .map(|writer| {
             let (store, label) = (store.clone(), label.to_owned());
-            tokio::spawn(async move {
+            skep_async::spawn(async move {
                 let mut waits = Vec::new();
                 while begun.elapsed() < span() {
                     let object = service(format!("{label}-{writer}-{}", waits.len()));

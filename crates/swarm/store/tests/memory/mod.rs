@@ -267,7 +267,9 @@ async fn updates_run_one_after_the_other() {
     write(&store, |tx| tx.create_task(task("t", "s", 0, ""))).await;
     let writers = (0..50).map(|_| {
         let store = store.clone();
-        tokio::spawn(async move { write(&store, |tx| tx.edit_task("t", |t| t.slot += 1)).await })
+        skep_async::spawn(
+            async move { write(&store, |tx| tx.edit_task("t", |t| t.slot += 1)).await },
+        )
     });
     for writer in writers.collect::<Vec<_>>() {
         writer.await.unwrap();

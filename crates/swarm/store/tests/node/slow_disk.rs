@@ -138,7 +138,7 @@ async fn a_leader_whose_disk_hangs_is_replaced_and_comes_back() {
     let (store, node, brake) = &members[0];
     create(store, "before").await.unwrap();
     brake.set(None);
-    let hanging = tokio::spawn({
+    let hanging = skep_async::spawn({
         let store = store.clone();
         async move { create(&store, "hanging").await }
     });

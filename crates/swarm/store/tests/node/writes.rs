@@ -15,7 +15,7 @@ async fn many_writers_share_syncs_and_commit_in_order() {
     create(&store, "counter").await.unwrap();
     let writers = (0..64).map(|_| {
         let store = store.clone();
-        tokio::spawn(async move {
+        skep_async::spawn(async move {
             for _ in 0..10 {
                 store
                     .update(|tx| tx.edit_task("counter", |task| task.slot += 1))

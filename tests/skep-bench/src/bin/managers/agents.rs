@@ -166,7 +166,7 @@ async fn connect(
     };
     let mut assignments = client.assignments(request).await?.into_inner();
     let streams = counts.clone();
-    tokio::spawn(async move {
+    skep_async::spawn(async move {
         loop {
             let goes_on = tokio::select! {
                 message = session.message() => matches!(message, Ok(Some(_))),
@@ -178,15 +178,11 @@ async fn connect(
             }
         }
     });
-    tokio::spawn(beat(client, session_id, counts));
+    skep_async::spawn(beat(client, session_id, counts));
     Ok(())
 }
 
-async fn beat(
-    mut client: DispatcherClient<tonic::transport::Channel>,
-    session_id: String,
-    counts: Arc<Counts>,
-) {
+async fn beat(mut client: DispatcherClient, session_id: String, counts: Arc<Counts>) {
     loop {
         let asked = Instant::now();
         let request = HeartbeatRequest {

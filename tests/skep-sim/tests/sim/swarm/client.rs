@@ -3,13 +3,13 @@
 
 use skep_manager::parts::ControlServer;
 use skep_objects::jobs::Run;
+use skep_objects::release::Release;
 use skep_objects::swarmkit::node_spec::Availability;
 use skep_objects::swarmkit::service_spec::Mode;
 use skep_objects::swarmkit::{
     Annotations, ContainerSpec, CreateServiceRequest, GetServiceRequest, ReplicatedJob,
     ReplicatedService, Service, ServiceSpec, TaskSpec, UpdateNodeRequest, UpdateServiceRequest,
 };
-use skep_release::Release;
 use skep_releases::messages::{Action, Query, Submission};
 use skep_rpc::skep_v1::releases_client::ReleasesClient;
 use skep_rpc::swarmkit::control_server::Control as _;

@@ -180,7 +180,7 @@ impl Swarm<'_> {
     }
 
     fn complete<T: Send + 'static>(&mut self, work: impl Future<Output = T> + Send + 'static) -> T {
-        let task = tokio::spawn(work);
+        let task = skep_async::spawn(work);
         self.step = MIN_STEP;
         self.until(|_| task.is_finished());
         self.runtime.block_on(task).unwrap()

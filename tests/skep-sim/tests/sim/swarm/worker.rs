@@ -114,7 +114,7 @@ impl Worker {
             self.session = None;
             self.inbox = leader.map(|leader| {
                 let (sender, inbox) = mpsc::unbounded_channel();
-                tokio::spawn(run_session(self.id, leader.clone(), sender));
+                skep_async::spawn(run_session(self.id, leader.clone(), sender));
                 inbox
             });
         }
@@ -129,7 +129,7 @@ impl Worker {
         for message in messages {
             let message = request(self.id, serde_json::to_vec(&message).unwrap());
             let mut client = CopiesClient::new(leader.routes.clone());
-            tokio::spawn(async move { client.tell(message).await });
+            skep_async::spawn(async move { client.tell(message).await });
         }
         // It is also the heartbeat.
         let report = request(

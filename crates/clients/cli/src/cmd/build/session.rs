@@ -21,12 +21,13 @@ use skep_buildkit::ssh::ssh_server::{Ssh, SshServer};
 use skep_buildkit::ssh::{self, CheckAgentRequest, CheckAgentResponse};
 use skep_buildkit::upload::upload_server::{Upload, UploadServer};
 use skep_buildkit::{names, upload};
+use skep_grpc::Streaming;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
 use tokio::sync::mpsc;
 use tonic::metadata::MetadataMap;
 use tonic::service::Routes;
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{Request, Response, Status};
 
 use super::secrets::SecretSource;
 use crate::credentials::Credentials;
@@ -112,7 +113,7 @@ impl FileSync for Session {
         let folder = folder.map_err(|error| Status::invalid_argument(error.to_string()))?;
         let (packets, queue) = mpsc::channel(64);
         let asked = request.into_inner();
-        let work = tokio::spawn(files::send_folder(folder, asked, packets));
+        let work = skep_async::spawn(files::send_folder(folder, asked, packets));
         let packets = futures::stream::unfold(queue, |mut queue| async {
             Some((Ok(queue.recv().await?), queue))
         });
@@ -195,7 +196,7 @@ impl Ssh for Session {
         let agent = agent.map_err(|error| Status::unavailable(format!("SSH agent: {error}")))?;
         let (reader, mut writer) = agent.into_split();
         let mut asked = request.into_inner();
-        tokio::spawn(async move {
+        skep_async::spawn(async move {
             while let Ok(Some(message)) = asked.message().await {
                 if writer.write_all(&message.data).await.is_err() {
                     return;

@@ -26,7 +26,7 @@ pub(super) async fn create(context: &Context, matches: &Matches) -> Result<(), C
     check(folder)?;
     let (reader, writer) = tokio::io::duplex(PIPE_BYTES);
     let (folder, compresses) = (folder.to_owned(), matches.flag("compress"));
-    let packed = tokio::task::spawn_blocking(move || {
+    let packed = skep_async::spawn_blocking(move || {
         let writer = SyncIoBridge::new(writer);
         if !compresses {
             return pack(writer, &folder, None).map(drop);

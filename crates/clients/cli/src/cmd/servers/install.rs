@@ -58,7 +58,7 @@ pub(super) async fn ensure_daemon(server: &Server, matches: &Matches) -> Result<
             "installing skep ({})",
             bytes_decimal(program.metadata()?.len() as f64)
         ));
-        let digest = skep_upgrade_protocol::digest_of(program).await?;
+        let digest = skep_client::upgrade::digest_of(program).await?;
         server
             .run(
                 SCRIPT,

@@ -118,6 +118,6 @@ async fn await_stop(client: &Client, task: &Value, grace: Duration) -> Result<()
 /// The terminal may be closed, or the pipe full.
 pub(super) async fn report(line: &str) {
     let line = line.to_owned();
-    let write = tokio::task::spawn_blocking(move || writeln!(std::io::stderr(), "{line}"));
+    let write = skep_async::spawn_blocking(move || writeln!(std::io::stderr(), "{line}"));
     let _ = tokio::time::timeout(REPORT_TIMEOUT, write).await;
 }

@@ -3,6 +3,7 @@
 use std::num::NonZeroU16;
 use std::time::Duration;
 
+use skep_async::boxed;
 use skep_client::{Client, empty, escape};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -78,7 +79,7 @@ async fn serve(client: &Client, listener: TcpListener, path: String) -> Result<(
     loop {
         tokio::select! {
             accepted = listener.accept() => match accepted {
-                Ok((local, _)) => drop(connections.spawn(forward(client.of_any_manager(), local, path.clone()))),
+                Ok((local, _)) => drop(connections.spawn(boxed(forward(client.of_any_manager(), local, path.clone())))),
                 Err(error) => {
                     eprintln!("accept a connection: {error}");
                     tokio::time::sleep(ACCEPT_PAUSE).await;

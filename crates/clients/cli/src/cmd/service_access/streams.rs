@@ -87,6 +87,6 @@ impl Streams {
 
 /// A full pipe must not block heartbeats and signals.
 async fn write_in_background(output: OutputChunk) -> Result<(), CliError> {
-    let written = tokio::task::spawn_blocking(move || write(&output)).await;
+    let written = skep_async::spawn_blocking(move || write(&output)).await;
     written.map_err(|error| CliError::new(error.to_string()))?
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::Value;
 use skep_client::escape;
 use skep_objects::ids::new_id;
-use skep_release::Options;
+use skep_objects::release::Options;
 
 use super::builds::build_images;
 use super::digests::Digests;

@@ -3,7 +3,7 @@
 use serde_json::json;
 use skep_client::escape;
 use skep_objects::ids::new_id;
-use skep_release::{Release, RollbackRequest, State};
+use skep_objects::release::{Release, RollbackRequest, State};
 
 use super::deploy::manager_only;
 use super::{checked_name, release};

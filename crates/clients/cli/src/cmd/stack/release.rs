@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures::future::try_join_all;
 use serde_json::Value;
 use skep_objects::api::task::Task;
+use skep_objects::release::{Accepted, Dependencies, Options, ReleaseRequest, ServiceRequest};
 use skep_objects::swarmkit::TaskState;
-use skep_release::{Accepted, Dependencies, Options, ReleaseRequest, ServiceRequest};
 
 use super::services::{Deployment, find, keep_image};
 use super::{of_stack, remove};

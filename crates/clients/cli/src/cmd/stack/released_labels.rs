@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 use skep_client::escape;
+use skep_objects::release::{Release, State};
 use skep_objects::{COMPOSE_LABEL, DIALECT_LABEL, LOST_AFTER_LABEL};
-use skep_release::{Release, State};
 
 use super::running_dialect::COMPOSE;
 use crate::cmd::typed::get;

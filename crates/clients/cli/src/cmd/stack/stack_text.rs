@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use skep_client::Client;
-use skep_release::Options;
+use skep_objects::release::Options;
 use tokio::sync::Semaphore;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
@@ -67,7 +67,7 @@ impl StackText {
             ));
         };
         let text = self.clone();
-        let loading = tokio::task::spawn_blocking(move || {
+        let loading = skep_async::spawn_blocking(move || {
             let _permit = permit;
             text.load_blocking()
         });

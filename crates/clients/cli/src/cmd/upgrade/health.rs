@@ -3,8 +3,8 @@
 use std::io::Write as _;
 use std::time::{Duration, Instant};
 
+use skep_client::upgrade::{Phase, Status};
 use skep_objects::api::node::Node as ApiNode;
-use skep_upgrade_protocol::{Phase, Status};
 
 use super::node::Node;
 use super::requests::{POLL_PAUSE, eventually, timed};

@@ -4,10 +4,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use http::Method;
+use skep_client::upgrade::{DIRECTORY, Outcome, Phase, SCRIPT, Status, digest_of};
 use skep_client::{Client, streamed};
 use skep_objects::UPGRADE_FAILURE_LABEL;
 use skep_objects::api::system::Info;
-use skep_upgrade_protocol::{DIRECTORY, Outcome, Phase, SCRIPT, Status, digest_of};
 use tokio::sync::OnceCell;
 use tokio_util::io::ReaderStream;
 
@@ -54,7 +54,7 @@ impl File {
     pub async fn open(path: &str, expected: &[String]) -> Result<Self, CliError> {
         let failed = |error| CliError::new(format!("open {path}: {}", io_text(&error)));
         let metadata = std::fs::metadata(path).map_err(failed)?;
-        if !metadata.is_file() || metadata.len() >= skep_upgrade_protocol::MAX_FILE_BYTES {
+        if !metadata.is_file() || metadata.len() >= skep_client::upgrade::MAX_FILE_BYTES {
             return Err(CliError::new(format!(
                 "{path} must be a regular file, and smaller than 1 GiB"
             )));

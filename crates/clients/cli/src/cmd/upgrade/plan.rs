@@ -1,9 +1,9 @@
 //! Finds out how each node can be upgraded, before anything is changed.
 
+use skep_client::upgrade::{Phase, Status};
 use skep_client::{Client, Endpoint};
 use skep_objects::api::{node::Node as ApiNode, swarm::Swarm, swarm::UnlockKey, system::Info};
 use skep_objects::capabilities::Capability;
-use skep_upgrade_protocol::{Phase, Status};
 
 use super::autolock::Unlocker;
 use super::health::leader_of_all_managers;

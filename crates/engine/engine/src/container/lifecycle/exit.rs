@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
+use skep_async::boxed;
 use skep_objects::problems::FENCED;
 use skep_runtime::shim::ExitRecord;
 use tokio_util::sync::CancellationToken;
@@ -132,7 +133,7 @@ impl Lifecycle {
         waiting: CancellationToken,
     ) {
         let lifecycle = self.clone();
-        self.background.tasks.spawn(async move {
+        self.background.tasks.spawn(boxed(async move {
             let mut run = run;
             loop {
                 let delay = container.live().backoff.next(run);
@@ -180,17 +181,17 @@ impl Lifecycle {
                     state.restarting = true;
                 });
             }
-        });
+        }));
     }
 
     /// Removes a `--rm` container, in the background.
     pub(in crate::container) fn remove_behind(self: &Arc<Self>, container: Arc<Container>) {
         let lifecycle = self.clone();
-        self.background.tasks.spawn(async move {
+        self.background.tasks.spawn(boxed(async move {
             let options = RemoveOptions { force: true, volumes: true, link: false };
             if let Err(error) = lifecycle.remove_container(&container, options).await {
                 tracing::warn!(container.id = %container.id, %error, "removing an exited --rm container failed");
             }
-        });
+        }));
     }
 }

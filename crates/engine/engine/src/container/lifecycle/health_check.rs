@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
+use skep_async::boxed;
 use skep_objects::api::exec::ExecCreate;
 use skep_objects::ids::new_hex_id;
 use skep_runtime::shim::protocol::{Attach, Event, Kind, Request};
@@ -43,7 +44,7 @@ impl Lifecycle {
             let (lifecycle, container) = (self.clone(), container.clone());
             let span = container.background_span();
             let probes = async move { lifecycle.probe_all(&container, &plan, since, &run).await };
-            self.background.tasks.spawn(probes.instrument(span));
+            self.background.tasks.spawn(boxed(probes.instrument(span)));
         }
     }
 

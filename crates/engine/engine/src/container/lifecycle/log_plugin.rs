@@ -3,6 +3,7 @@
 use super::Lifecycle;
 use crate::container::Container;
 use crate::logs;
+use skep_async::boxed;
 
 impl Lifecycle {
     /// Counts a container that runs among the users of its log plugin.
@@ -23,10 +24,10 @@ impl Lifecycle {
         self.bundles.plugins.close_log(&container.id);
         if let Some(sink) = logs::plugin::sink(&container.bundle) {
             let ended = logs::plugin::end(self.bundles.plugins.clone(), sink);
-            self.background.tasks.spawn(async move {
+            self.background.tasks.spawn(boxed(async move {
                 ended.await;
                 drop(held);
-            });
+            }));
         }
     }
 }

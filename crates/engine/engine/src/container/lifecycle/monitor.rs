@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use skep_async::boxed;
 use skep_runtime::shim::protocol::{Event, Kind};
 use skep_runtime::shim::{ExitRecord, ShimStatus};
 use tracing::Instrument;
@@ -35,7 +36,7 @@ impl Lifecycle {
             };
             lifecycle.ended(&container, exits, &exit).await;
         };
-        self.background.tasks.spawn(watch.instrument(span));
+        self.background.tasks.spawn(boxed(watch.instrument(span)));
     }
 
     async fn listen(

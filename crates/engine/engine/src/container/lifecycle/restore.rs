@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
+use skep_async::boxed;
 use skep_objects::ErrorKind;
 use skep_runtime::shim::{ExitRecord, ShimState, ShimStatus};
 use tokio_util::sync::CancellationToken;
@@ -268,9 +269,9 @@ impl Lifecycle {
     pub(crate) fn start_by_policy(self: &Arc<Self>) {
         for container in self.containers.all().into_iter().filter(|c| is_due(c)) {
             let lifecycle = self.clone();
-            self.background
-                .tasks
-                .spawn(async move { lifecycle.start_with_daemon(&container).await });
+            self.background.tasks.spawn(boxed(async move {
+                lifecycle.start_with_daemon(&container).await
+            }));
         }
     }
 

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use skep_async::boxed;
 use skep_objects::ErrorKind;
 use skep_objects::api::network::EndpointSettings;
 
@@ -155,7 +156,7 @@ impl Networking {
                 continue;
             }
             let networks = self.networks.clone();
-            let told = self.background.tasks.spawn(async move {
+            let told = self.background.tasks.spawn(boxed(async move {
                 let detached = match networks.attacher().await {
                     Ok(attacher) => attacher.detach(&attachment).await,
                     Err(error) => Err(error),
@@ -164,7 +165,7 @@ impl Networking {
                     tracing::debug!(task.id = %attachment, %error, "notifying the managers that a container \
                     left a network failed; the agent will report it");
                 }
-            });
+            }));
             let _ = tokio::time::timeout(RELEASE_TIMEOUT, told).await;
         }
     }

@@ -61,7 +61,7 @@ impl ShimConnection {
         // The socket's backlog is full.
         let dir = dir.to_owned();
         let connect = move || skep_runtime::shim::connect(&dir);
-        match tokio::task::spawn_blocking(connect).await {
+        match skep_async::spawn_blocking(connect).await {
             Ok(Ok(stream)) => Self::over(stream),
             Ok(Err(error)) if error.is_silent() => Err(ShimConnectionError::Silent),
             Ok(Err(error)) => Err(ShimConnectionError::gone(error)),

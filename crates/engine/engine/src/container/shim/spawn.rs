@@ -58,7 +58,7 @@ pub(in crate::container) async fn abandon(bundle: &Path) {
         let _ = tokio::time::timeout(CLEANUP_TIMEOUT, end).await;
     }
     let bundle = bundle.to_owned();
-    let recovered = tokio::task::spawn_blocking(move || skep_runtime::shim::recover(&bundle)).await;
+    let recovered = skep_async::spawn_blocking(move || skep_runtime::shim::recover(&bundle)).await;
     if let Ok(Err(error)) = recovered {
         tracing::warn!(%error, "a container that did not start could not be cleaned up completely");
     }

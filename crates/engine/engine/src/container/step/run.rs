@@ -4,6 +4,7 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::sync::Arc;
 
+use skep_async::boxed;
 use skep_objects::ErrorKind;
 use skep_objects::ids::new_hex_id;
 use skep_runtime::shim::protocol::{Attach, Event, Kind, Request};
@@ -35,10 +36,9 @@ impl Steps {
         let over = CancellationToken::new();
         let _over = over.clone().drop_guard();
         let steps = self.clone();
-        let running = self
-            .background
-            .tasks
-            .spawn(async move { steps.run_to_end(step, output, &over).await });
+        let running = self.background.tasks.spawn(boxed(async move {
+            steps.run_to_end(step, output, &over).await
+        }));
         let ended = running.await;
         ended.map_err(|error| EngineError::refused(ErrorKind::Internal, error.to_string()))?
     }
@@ -120,7 +120,7 @@ impl Steps {
         let (networking, id) = (self.networking.clone(), record.id.clone());
         self.background
             .tasks
-            .spawn(async move { networking.leave(&id, &state).await });
+            .spawn(boxed(async move { networking.leave(&id, &state).await }));
         ended
     }
 

@@ -10,6 +10,7 @@ use boringtun::noise::handshake::parse_handshake_anon;
 use boringtun::noise::rate_limiter::RateLimiter;
 use boringtun::noise::{Packet, Tunn, TunnResult};
 use parking_lot::RwLock;
+use skep_async::boxed;
 use tokio::io::unix::AsyncFd;
 use tokio::net::UdpSocket;
 use tokio::runtime::Handle;
@@ -81,9 +82,13 @@ impl Engine {
             peers: RwLock::default(),
         });
         let tasks = vec![
-            runtime.spawn(shared.clone().outbound()).abort_handle(),
-            runtime.spawn(shared.clone().inbound()).abort_handle(),
-            runtime.spawn(shared.clone().timers()).abort_handle(),
+            runtime
+                .spawn(boxed(shared.clone().outbound()))
+                .abort_handle(),
+            runtime
+                .spawn(boxed(shared.clone().inbound()))
+                .abort_handle(),
+            runtime.spawn(boxed(shared.clone().timers())).abort_handle(),
         ];
         Ok(Engine { shared, tasks })
     }

@@ -17,6 +17,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::Duration;
 
 use rustix::process::{Resource, getrlimit};
+use skep_async::boxed;
 use skep_netlink::{Netns, NetnsSockets, Protocol};
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
@@ -89,11 +90,11 @@ impl Relays {
         let task = match port.protocol {
             Protocol::Tcp => {
                 let relay = tcp::Relay::new(socket.into(), target, serving)?;
-                self.runtime.spawn(relay.run())
+                self.runtime.spawn(boxed(relay.run()))
             }
             Protocol::Udp => {
                 let relay = udp::Relay::new(socket.into(), target, serving)?;
-                self.runtime.spawn(relay.run())
+                self.runtime.spawn(boxed(relay.run()))
             }
             Protocol::Sctp => return Err(io::ErrorKind::Unsupported.into()),
         };

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use skep_async::boxed;
 use skep_netlink::NetnsSockets;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::copy_bidirectional;
@@ -53,10 +54,10 @@ impl Relay {
                             // behind it in the kernel's queue.
                             let permit = Arc::clone(&self.target.connections).acquire_owned().await;
                             let carried = carry(client, self.target.to, self.target.host.clone());
-                            connections.spawn(async move {
+                            connections.spawn(boxed(async move {
                                 carried.await;
                                 drop(permit);
-                            });
+                            }));
                         }
                         // Out of descriptors: leave the others time to end.
                         Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,

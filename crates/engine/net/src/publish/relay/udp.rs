@@ -13,6 +13,7 @@ use nix::sys::socket::{
     sockopt::Ipv6RecvPacketInfo,
 };
 use parking_lot::Mutex;
+use skep_async::boxed;
 use tokio::io::Interest;
 use tokio::net::UdpSocket;
 use tokio::sync::OwnedSemaphorePermit;
@@ -83,7 +84,7 @@ impl Relay {
                                 sessions.insert(client.0, Arc::clone(&session));
                                 let socket = Arc::downgrade(&self.socket);
                                 let serving = self.serving.clone();
-                                answers.spawn(answer(Arc::clone(&session), serving, socket, client));
+                                answers.spawn(boxed(answer(Arc::clone(&session), serving, socket, client)));
                                 session
                             }
                             Err(error) => {

@@ -8,7 +8,7 @@
 use std::io::ErrorKind;
 use std::time::{Duration, Instant};
 
-use skep_backoff::Backoff;
+use skep_async::Backoff;
 use skep_restic_codec::chunker::Polynomial;
 use skep_restic_codec::crypto::{CryptoKey, random};
 

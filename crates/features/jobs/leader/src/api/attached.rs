@@ -33,7 +33,7 @@ impl Drop for Attachment {
     fn drop(&mut self) {
         if !self.api.stopping.is_cancelled() {
             // If this fails, the doctor reports the job, and the leader removes it after its end.
-            tokio::spawn(detach(self.api.clone(), self.job.clone(), self.grace));
+            skep_async::spawn(detach(self.api.clone(), self.job.clone(), self.grace));
         }
     }
 }

@@ -33,7 +33,7 @@ fn without_dns(mut provider: Provider) -> Records {
 async fn serve(router: Router) -> String {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
-    tokio::spawn(axum::serve(listener, router).into_future());
+    skep_async::spawn(axum::serve(listener, router).into_future());
     url
 }
 

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use skep_async::boxed;
 use skep_routes::CertificateRequest;
 use skep_store::records::Record as _;
 use skep_store::{Store, View};
@@ -221,10 +222,10 @@ impl Certifier {
             };
             let (store, states) = (self.store.clone(), Arc::clone(&self.states));
             self.ordering.extend(names.clone());
-            self.jobs.spawn(async move {
+            self.jobs.spawn(boxed(async move {
                 issue::issue(&store, &states, spec, settings, before).await;
                 Finished::Order(names)
-            });
+            }));
         }
         next_tries.into_iter().min()
     }
@@ -296,7 +297,7 @@ impl Certifier {
             self.next_queries.insert(key.clone(), i64::MAX);
             let key = key.clone();
             self.jobs
-                .spawn(async move { Finished::Query(key, query.await) });
+                .spawn(boxed(async move { Finished::Query(key, query.await) }));
         }
         key
     }

@@ -50,7 +50,7 @@ impl Leader {
             }));
         let connections = Arc::new(AtomicUsize::new(0));
         let counted = Arc::clone(&connections);
-        tokio::spawn(async move {
+        skep_async::spawn(async move {
             while let Ok(_connection) = listener.accept().await {
                 counted.fetch_add(1, Ordering::SeqCst);
             }

@@ -24,7 +24,7 @@ pub fn saturate(open: &mut Open, time: Duration) -> Result<(f64, f64)> {
             .connections
             .drain(..)
             .map(client)
-            .map(tokio::spawn)
+            .map(skep_async::spawn)
             .collect();
         let mut count = 0.0;
         for client in clients {

@@ -39,7 +39,7 @@ pub fn open(address: SocketAddr, count: usize) -> Result<Open> {
         let mut connections = Vec::new();
         while connections.len() < count {
             let batch = (0..CONCURRENCY.min(count - connections.len()))
-                .map(|_| tokio::spawn(ask(address, crate::proxies::NAME.to_owned())));
+                .map(|_| skep_async::spawn(ask(address, crate::proxies::NAME.to_owned())));
             for asked in batch.collect::<Vec<_>>() {
                 connections.push(asked.await??);
             }
@@ -71,7 +71,9 @@ pub fn handshakes(address: SocketAddr, time: Duration) -> Result<f64> {
         anyhow::Ok(count)
     };
     runtime()?.block_on(async {
-        let clients: Vec<_> = (0..CONCURRENCY).map(|_| tokio::spawn(client())).collect();
+        let clients: Vec<_> = (0..CONCURRENCY)
+            .map(|_| skep_async::spawn(client()))
+            .collect();
         let mut count = 0;
         for client in clients {
             count += client.await??;

@@ -350,7 +350,7 @@ fn to_client(
         return Err(Failure::bad_gateway(task, "unrequested protocol upgrade"));
     };
     let task = hyper::upgrade::on(&mut response);
-    tokio::spawn(async move {
+    skep_async::spawn(async move {
         let (Ok(client), Ok(task)) = tokio::join!(client, task) else {
             return;
         };

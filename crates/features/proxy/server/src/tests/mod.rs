@@ -45,7 +45,7 @@ impl TestProxy {
             ports: ports_receiver,
             is_shutting_down,
         };
-        tokio::spawn(worker::run(Arc::clone(&shared), config));
+        skep_async::spawn(worker::run(Arc::clone(&shared), config));
         let listener = Arc::new(listener.into_std().unwrap());
         ports.send_modify(|ports| drop(ports.insert(port, listener)));
         Self {
@@ -132,9 +132,9 @@ async fn serve<F: Future<Output = ()> + Send + 'static>(
 ) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
-    tokio::spawn(async move {
+    skep_async::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
-            tokio::spawn(response(stream));
+            skep_async::spawn(response(stream));
         }
     });
     address

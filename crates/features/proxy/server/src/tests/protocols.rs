@@ -15,7 +15,7 @@ use super::*;
 async fn client(proxy: &TestProxy) -> SendRequest<Full<Bytes>> {
     let stream = TokioIo::new(proxy.connect().await);
     let (client, connection) = handshake(TokioExecutor::new(), stream).await.unwrap();
-    tokio::spawn(connection);
+    skep_async::spawn(connection);
     client
 }
 
@@ -126,7 +126,7 @@ async fn resetting_task(reason: h2::Reason) -> SocketAddr {
     serve(move |stream| async move {
         let mut connection = h2::server::handshake(stream).await.unwrap();
         while let Some(Ok((request, mut respond))) = connection.accept().await {
-            tokio::spawn(async move {
+            skep_async::spawn(async move {
                 let (mut body, mut content) = (request.into_body(), Vec::new());
                 while let Some(Ok(data)) = body.data().await {
                     body.flow_control().release_capacity(data.len()).unwrap();

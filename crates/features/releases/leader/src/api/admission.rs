@@ -5,9 +5,9 @@ use skep_api::upload::Upload;
 use skep_api::{ApiError, Call, ChangeKind, Result, ServiceChange, ask};
 use skep_objects::api::{decode::from_value, service::ServiceSpec};
 use skep_objects::convert::{network, secret};
+use skep_objects::release::{Dependencies, ReleaseRequest, ServiceRequest};
 use skep_objects::service_image::IMAGE_CHANGES;
 use skep_objects::swarmkit::{ListServicesRequest, Service, list_services_request::Filters};
-use skep_release::{Dependencies, ReleaseRequest, ServiceRequest};
 use skep_store::StoreObject as _;
 use skep_store::records::Protobuf;
 

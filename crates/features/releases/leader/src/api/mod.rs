@@ -12,8 +12,8 @@ use skep_api::{
 use skep_async_trait::async_trait;
 use skep_objects::capabilities::Capability;
 use skep_objects::convert::service::from_spec;
+use skep_objects::release::{Accepted, Release, ReleaseRequest, State};
 use skep_objects::swarmkit::NodeRole;
-use skep_release::{Accepted, Release, ReleaseRequest, State};
 use skep_rpc::skep_v1::releases_client::ReleasesClient;
 use skep_store::records::Record as _;
 use tonic::{Code, Status};

@@ -146,7 +146,7 @@ fn fatal(error: EngineError) -> TaskError {
 async fn run_to_end<T: Send + 'static>(
     work: impl Future<Output = Result<T, EngineError>> + Send + 'static,
 ) -> Result<T, EngineError> {
-    match tokio::spawn(work.in_current_span()).await {
+    match skep_async::spawn(work.in_current_span()).await {
         Ok(outcome) => outcome,
         Err(error) => Err(EngineError::NotSupported(format!(
             "interrupted operation ({error})"

@@ -97,7 +97,7 @@ pub(super) async fn copy(
         };
         let snapshot = label.map(|it| snapshot(host, task, it, mount));
         let report = host.file_users.save_report(&mount.source, task);
-        let copying = tokio::task::spawn_blocking(move || {
+        let copying = skep_async::spawn_blocking(move || {
             let outcome = match secret.as_ref().and_then(|it| it.spec.as_ref()) {
                 Some(secret) => files.copy(&Entry::unpack(&secret.data)?, scope)?,
                 None => files.use_source(snapshot.as_ref(), scope, &|it| {
@@ -168,7 +168,7 @@ pub(super) async fn confirm_snapshots(host: &Host, task: Arc<Task>) -> Infallibl
         for mount in mounts(&task) {
             let (snapshot, source) = (snapshot(host, &task, &label, mount), mount.source.clone());
             let report = host.file_users.save_report(&source, &task);
-            tokio::task::spawn_blocking(move || {
+            skep_async::spawn_blocking(move || {
                 if let Err(error) = snapshot.confirm() {
                     warn!(%error, path = %snapshot.dir.display(), "storing a snapshot of project files failed");
                     report_snapshot(&report, source.as_ref(), &error);
@@ -185,7 +185,7 @@ pub(super) fn inherit(host: &Host, task: &Arc<Task>) {
     for mount in mounts(task).filter(|it| !it.readonly) {
         let report = host.file_users.save_report(&mount.source, task);
         let mount = project_mount(host, task, mount);
-        tokio::task::spawn_blocking(move || {
+        skep_async::spawn_blocking(move || {
             WritableDirectory::open(&mount);
             writers::watch(&mount.markers, &mount.source, &mount.target, &[]);
             writers::subscribe(&mount.source, report)

@@ -69,7 +69,7 @@ impl FakeDispatcher {
             .add_service(DispatcherServer::from_arc(Arc::clone(&inner)))
             .add_service(EndpointsServer::from_arc(Arc::clone(&inner)))
             .add_service(LogBrokerServer::from_arc(Arc::clone(&inner)));
-        tokio::spawn(router.serve_with_incoming(incoming));
+        skep_async::spawn(router.serve_with_incoming(incoming));
         Self { inner, dialer }
     }
 

@@ -1,5 +1,6 @@
 //! The services of the fake manager.
 
+use skep_grpc::Streaming;
 use skep_objects::skep_v1::{EndpointsAck, EndpointsMessage};
 use skep_objects::swarmkit::assignment_change::AssignmentAction;
 use skep_objects::swarmkit::assignments_message::Type;
@@ -14,7 +15,7 @@ use skep_rpc::skep_v1::endpoints_server::Endpoints;
 use skep_rpc::swarmkit::dispatcher_server::Dispatcher;
 use skep_rpc::swarmkit::log_broker_server::LogBroker;
 use tokio::sync::mpsc;
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{Request, Response, Status};
 
 use super::{Answers, Inner, answers, changes, lock};
 
@@ -108,7 +109,7 @@ impl Endpoints for Inner {
         self.sessions.send_modify(|_| ());
         let mut acks = request.into_inner();
         let heard = self.acks.clone();
-        tokio::spawn(async move {
+        skep_async::spawn(async move {
             while let Ok(Some(ack)) = acks.message().await {
                 heard.send_modify(|all| all.push(ack.sequence));
             }

@@ -48,7 +48,7 @@ async fn a_silent_node_is_marked_down_and_a_beating_one_is_not() {
     let beating = fixture.register("n2").await;
     let start = Instant::now();
     let dispatcher = fixture.dispatcher.clone();
-    let beats = tokio::spawn(async move {
+    let beats = skep_async::spawn(async move {
         loop {
             let period = dispatcher.beat("n2", &beating.id).unwrap();
             tokio::time::sleep(period).await;

@@ -108,7 +108,7 @@ async fn a_worker_that_was_let_into_raft_leaves_it_again() {
     let store = store(&[("n1", Manager, Manager), ("n2", Worker, Worker)]).await;
     let quorum = quorum(&[(1, true)]);
     let stop = CancellationToken::new();
-    let roles = tokio::spawn(run(store.clone(), quorum.clone(), stop.clone()));
+    let roles = skep_async::spawn(run(store.clone(), quorum.clone(), stop.clone()));
     // The node was demoted while its request to join was in progress.
     quorum.add(member(&(2, true)));
     while quorum.all().len() > 1 {
@@ -124,7 +124,7 @@ async fn roles_are_managed_again_after_a_handover_that_failed() {
     let store = store(&[("n2", Manager, Worker)]).await;
     store.refuse(CommitError::Transferring);
     let stop = CancellationToken::new();
-    let roles = tokio::spawn(run(store.clone(), quorum(&[]), stop.clone()));
+    let roles = skep_async::spawn(run(store.clone(), quorum(&[]), stop.clone()));
     tokio::time::sleep(Duration::from_secs(60)).await;
     let (_, mut watch) = store.watch();
     store.accept_up_to(usize::MAX);

@@ -155,10 +155,9 @@ async fn a_subscriber_that_does_not_read_does_not_hold_up_the_end() {
     let mut logs = broker.subscribe(service(), FOLLOW).unwrap();
     let asked = one.recv().await.unwrap().id;
     let subscription = broker.find(&asked, "n1").unwrap();
-    let publishing =
-        tokio::spawn(
-            async move { while subscription.deliver("n1", line("n1", "x")).await.is_ok() {} },
-        );
+    let publishing = skep_async::spawn(async move {
+        while subscription.deliver("n1", line("n1", "x")).await.is_ok() {}
+    });
     tokio::time::sleep(std::time::Duration::from_secs(60)).await;
     assert!(!publishing.is_finished(), "nobody reads");
     broker.stop().await;

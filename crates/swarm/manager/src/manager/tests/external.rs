@@ -26,7 +26,7 @@ impl FakeCfssl {
         let root = SigningRoot::new(root.cert_pem(), root.key_pem().as_bytes(), &[]).unwrap();
         let asked = Arc::new(Mutex::new(Vec::new()));
         let noted = Arc::clone(&asked);
-        tokio::spawn(async move {
+        skep_async::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
                 answer(stream, &root, &noted).await;
             }

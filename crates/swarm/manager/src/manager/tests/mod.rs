@@ -3,6 +3,7 @@
 
 use std::time::Duration as Wait;
 
+use skep_grpc::Streaming;
 use skep_objects::swarmkit::assignment::Item;
 use skep_objects::swarmkit::node_spec::Availability;
 use skep_objects::swarmkit::node_status::State;
@@ -20,7 +21,7 @@ use skep_rpc::{
     swarmkit::dispatcher_client::DispatcherClient,
 };
 use time::OffsetDateTime;
-use tonic::{Code, Request, Streaming};
+use tonic::{Code, Request};
 
 use self::quorum::free_addr;
 use super::*;

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use skep_local_data::Phase;
 use skep_objects::capabilities::Capability;
 use skep_objects::ids::new_id;
 use skep_objects::swarmkit::node_spec::Availability;
 use skep_objects::swarmkit::{Node, Service};
+use skep_objects::volume_moves::Phase;
 use skep_store::records::Record as _;
 use skep_store::{StoreObject as _, View};
 

@@ -216,7 +216,7 @@ fn last_assigned(view: &View, data: &DataSlot) -> Option<Arc<Task>> {
 pub fn update_blocker(view: &View, service: &Service) -> Option<(String, bool)> {
     let spec = service::task_spec(service);
     let moves = DataMove::all(view).flatten().filter(|it| {
-        it.phase != skep_local_data::Phase::Committed
+        it.phase != skep_objects::volume_moves::Phase::Committed
             && it.slots.iter().any(|(id, _)| *id == service.id)
             && view
                 .node(&it.from)

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use skep_local_data::Phase;
 use skep_objects::local_data::{MoveRequest, SlotData};
 use skep_objects::swarmkit::{Node, Service};
+use skep_objects::volume_moves::Phase;
 use skep_store::records::NamedRecord as _;
 use skep_store::{StoreObject as _, Tx, TxError, View};
 

@@ -5,8 +5,8 @@
 
 use std::sync::Arc;
 
-use skep_local_data::{Phase, Progress};
 use skep_objects::swarmkit::{Task, TaskState};
+use skep_objects::volume_moves::{Phase, Progress};
 use skep_store::records::NamedRecord as _;
 use skep_store::{Tx, TxError, View};
 use skep_template::task::service_name;

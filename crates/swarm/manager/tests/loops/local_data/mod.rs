@@ -6,10 +6,10 @@ mod random;
 
 use std::time::Duration;
 
-use skep_local_data::{Content, Phase, Progress};
 use skep_manager::local_data::{self, DataMove, Inventory, NodeVolume};
 use skep_objects::local_data::{MoveRequest, SlotData};
 use skep_objects::swarmkit::{Mount, ReplicatedService, ServiceSpec, mount, service_spec::Mode};
+use skep_objects::volume_moves::{Content, Phase, Progress};
 use skep_store::records::{NamedRecord as _, Record as _};
 
 use super::sim::{Sim, placement_mut, service};

@@ -270,7 +270,7 @@ impl RaftNode {
         let thread = self.shared.thread.lock().take();
         if let Some(thread) = thread {
             // A panic of the thread was already reported.
-            let _ = tokio::task::spawn_blocking(move || thread.join()).await;
+            let _ = skep_async::spawn_blocking(move || thread.join()).await;
         }
     }
 

@@ -152,7 +152,7 @@ pub(in crate::cmd) async fn copy_from_container(
     ));
     let source_name = source.name.clone();
     let contents = source.is_dir && source.contents;
-    let unpacked = tokio::task::spawn_blocking(move || {
+    let unpacked = skep_async::spawn_blocking(move || {
         unpack(
             reader,
             &source_name,
@@ -224,7 +224,7 @@ pub(in crate::cmd) async fn copy_to_container(
     let (dir, name) = destination(&source, &place)?;
     let (reader, writer) = tokio::io::duplex(PIPE_BYTES);
     let writer = SyncIoBridge::new(writer);
-    let packed = tokio::task::spawn_blocking(move || pack(writer, &own, name.as_deref()));
+    let packed = skep_async::spawn_blocking(move || pack(writer, &own, name.as_deref()));
     let url = archive_url(container, &dir, &more);
     let sent = upload(context, &url, streamed(ReaderStream::new(reader))).await;
     let packed = packed

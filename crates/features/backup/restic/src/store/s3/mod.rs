@@ -19,7 +19,7 @@ use http::{Method, StatusCode};
 use md5::{Digest as _, Md5};
 use parking_lot::Mutex;
 use reqwest::{Client, Url};
-use skep_backoff::Backoff;
+use skep_async::Backoff;
 
 use self::answer::{Listing, Refusal, bad_listing};
 use self::endpoint::{endpoint_in, locate};

@@ -9,7 +9,7 @@ use std::ops::Range;
 use std::path::PathBuf;
 
 use parking_lot::Mutex;
-use skep_backoff::Backoff;
+use skep_async::Backoff;
 
 use self::connection::Connection;
 use super::{FileKind, Store};

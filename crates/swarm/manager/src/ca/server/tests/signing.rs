@@ -26,7 +26,7 @@ async fn signing_goes_on_after_a_handover_that_failed() {
     let credentials = crate::founding::certify_founder(&root, "c1", life, now).unwrap();
     let identity = skep_rpc::NodeIdentity::new(credentials);
     let stop = tokio_util::sync::CancellationToken::new();
-    let signing = tokio::spawn(signing::run(store.clone(), identity, stop.clone()));
+    let signing = skep_async::spawn(signing::run(store.clone(), identity, stop.clone()));
     tokio::time::sleep(std::time::Duration::from_secs(60)).await;
     assert!(!signing.is_finished());
     let (_, mut watch) = store.watch();

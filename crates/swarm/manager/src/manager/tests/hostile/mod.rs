@@ -5,6 +5,7 @@ mod streams;
 
 use std::collections::BTreeSet;
 
+use skep_grpc::Streaming;
 use skep_objects::swarmkit::{
     AssignmentsMessage, CreateSecretRequest, DetachNetworkRequest, JoinRequest, Placement,
     SecretReference, SecretSpec, SubscribeLogsRequest, WatchRequest,
@@ -15,7 +16,7 @@ use skep_rpc::swarmkit::logs_client::LogsClient;
 use skep_rpc::swarmkit::raft_membership_client::RaftMembershipClient;
 use skep_rpc::swarmkit::resource_allocator_client::ResourceAllocatorClient;
 use skep_rpc::swarmkit::watch_client::WatchClient;
-use tonic::{Streaming, transport::Channel};
+use tonic::transport::Channel;
 
 use self::streams::attachment_of;
 use super::*;
@@ -53,7 +54,7 @@ impl Worker {
         self.identity.node_id()
     }
 
-    fn dispatcher(&self) -> DispatcherClient<Channel> {
+    fn dispatcher(&self) -> DispatcherClient {
         DispatcherClient::new(self.channel.clone())
     }
 

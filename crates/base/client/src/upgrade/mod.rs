@@ -70,7 +70,7 @@ impl Outcome {
 pub async fn digest_of(path: &Path) -> io::Result<String> {
     let mut file = tokio::fs::File::open(path).await?.into_std().await;
     // One job, because on a busy host each change of thread waits for a time slice.
-    tokio::task::spawn_blocking(move || {
+    skep_async::spawn_blocking(move || {
         let (mut hash, mut buffer) = (Context::new(&SHA256), vec![0; 256 << 10]);
         loop {
             match file.read(&mut buffer)? {
