@@ -8,7 +8,7 @@ use skep_objects::go_duration;
 use crate::conversion::FROM_OPTION;
 
 /// The value of `--driver`.
-pub const DRIVER: &str = "skep";
+pub use skep_objects::local_data::storage::DRIVER;
 
 /// The smallest file system that is of any use, and one that is too large for ext4.
 const SIZES: std::ops::RangeInclusive<u64> = 16 << 20..=16 << 40;

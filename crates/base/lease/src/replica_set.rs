@@ -5,12 +5,13 @@
 use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
+use skep_objects::local_data::storage::Storage;
 use skep_objects::records::notes::VolumeRecord;
 use skep_objects::swarmkit::mount::Type;
 use skep_objects::swarmkit::task_spec::Runtime;
 use skep_objects::swarmkit::{Driver, Mount, ServiceSpec, TaskSpec, Volume};
 
-use crate::{Conversion, DRIVER, Lease, Request, VolumeOptions};
+use crate::{Conversion, Lease, Request, VolumeOptions};
 
 /// A note that is never stored: the leader adds it to its responses, with [`crate::status::of`].
 pub const STATUS_NOTE: &str = "skep.copies.status";
@@ -218,7 +219,7 @@ pub fn driver_of(mount: &Mount) -> Option<&Driver> {
 /// Whether a driver and its options ask for a replicated volume. The options may be wrong.
 #[must_use]
 pub fn asks_for_replication(driver: &Driver) -> bool {
-    driver.name == DRIVER && driver.options.get("copies").is_some_and(|it| it != "1")
+    Storage::of_driver(&driver.name, &driver.options) == Storage::Replicated
 }
 
 /// The drivers of a spec's mounts that ask for replicated volumes, with the volumes' names.

@@ -33,6 +33,9 @@ pub struct TaskRow {
     pub version: String,
     /// The run of a job that it belongs to.
     pub iteration: u64,
+    /// How an operator ends its wait for a node that is down, if a drain may not. Only a manager knows that.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub way_out: String,
 }
 
 impl TaskRow {
@@ -71,6 +74,7 @@ impl TaskRow {
                 .as_ref()
                 .map(|version| version.index.to_string())
                 .unwrap_or_default(),
+            way_out: String::new(),
             iteration: task.job_iteration.as_ref().map_or(0, |it| it.index),
         }
     }
@@ -114,6 +118,7 @@ impl TaskRow {
                 .unwrap_or_default(),
             exit,
             version: version_of(&task.spec),
+            way_out: String::new(),
             iteration: task.job_iteration.as_ref().map_or(0, |it| it.index),
         }
     }

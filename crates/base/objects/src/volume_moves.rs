@@ -5,6 +5,8 @@ use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::local_data::storage::Storage;
+
 /// The most named volumes of one node that the managers store.
 pub const MAX_VOLUMES: usize = 5000;
 
@@ -15,8 +17,25 @@ pub struct Content {
     /// The last change of it or of its direct entries, in seconds since 1970.
     pub modified: i64,
     pub is_empty: bool,
-    /// A plugin or a file server has the files.
+    /// The files are not in the engine's own directory.
     pub is_remote: bool,
+    /// They are at a path of the host, by `o: bind`, a link or a mount. Otherwise a plugin or a file server has them.
+    pub is_host_path: bool,
+    /// A container has the volume mounted, and may be filling it.
+    pub is_used: bool,
+}
+
+impl Content {
+    #[must_use]
+    pub fn storage(&self) -> Storage {
+        if self.is_host_path {
+            Storage::HostPath
+        } else if self.is_remote {
+            Storage::Other
+        } else {
+            Storage::Volume
+        }
+    }
 }
 
 /// The steps of a move. The managers decide when each begins.
@@ -84,7 +103,7 @@ pub enum Report {
         addr: SocketAddr,
         volumes: BTreeMap<String, Content>,
     },
-    /// One that has changed since, or was removed.
+    /// One that has changed since, or that the engine has removed. One that is only missing from an inventory has vanished.
     Volume {
         name: String,
         content: Option<Content>,

@@ -4,12 +4,13 @@
  */
 
 import { effects } from "./actions.js";
-import { get, post } from "./api.js";
+import { post } from "./api.js";
 import { invalidate, recentGet } from "./cache.js";
 import { openDialog } from "./dialog.js";
 import { h } from "./dom.js";
 import { shellQuote } from "./format.js";
 import { iconFor } from "./icons.js";
+import { LOST_AFTER_LABEL } from "./label-table.js";
 import { swarm } from "./live.js";
 import { hostNameById, serviceName } from "./swarm.js";
 import { formField, operatorButton, setUi, ui } from "./ui.js";
@@ -17,49 +18,33 @@ import { formField, operatorButton, setUi, ui } from "./ui.js";
 /**
  * @typedef {{ Slot: number, Source: string, NodeID: string, Hostname: string, LeftOn: string[],
  *   MoveStatus: string, MoveFailed: boolean }} SlotData
+ * @typedef {{ Target: string, Source: string, Kind: string, Hostnames: string[] }} MountPlace
  */
 
 /** No event reports the progress of a move. */
 const POLL_SECONDS = 3;
 
-/** Those of `is_data_path`. A test compares the lists. */
-const SYSTEM_PATHS = [
-  "/dev",
-  "/etc/hosts",
-  "/etc/localtime",
-  "/etc/resolv.conf",
-  "/etc/timezone",
-  "/lib/modules",
-  "/proc",
-  "/run",
-  "/sys",
-  "/var/lib/docker",
-  "/var/log",
-  "/var/run",
-];
-
-/** @param {string} path */
-const isDataPath = (path) =>
-  /^\/./.test(path) && !path.endsWith(".sock") && !SYSTEM_PATHS.some((it) => `${path}/`.startsWith(`${it}/`));
-
 /** @param {any} spec @returns {any[]} */
 const mountsOf = (spec) => spec.TaskTemplate.ContainerSpec?.Mounts ?? [];
 
 /**
- * Whether a new service has one replica, local data, and no volume with which it could fail over.
+ * Whether a new service is to get `skep.lost-after=never`, as that of a Compose project would.
  * @param {any} spec
  */
 export async function waitsForItsNode(spec) {
-  if (!spec.Mode.Replicated || spec.Mode.Replicated.Replicas > 1) return false;
-  const named = mountsOf(spec).filter((mount) => mount.Type === "volume" && mount.Source);
-  /** @type {any[]} */
-  const known = named.length ? ((await get("/volumes")).Volumes ?? []) : [];
-  const volumes = named.map((mount) => known.find((it) => it.Name === mount.Source) ?? { Driver: "local" });
-  if (volumes.some((volume) => volume.Scope === "global")) return false;
-  return (
-    volumes.some((volume) => volume.Driver === "local" && !Object.keys(volume.Options ?? {}).length) ||
-    mountsOf(spec).some((mount) => mount.Type === "bind" && !mount.ReadOnly && isDataPath(mount.Source))
-  );
+  if (!mountsOf(spec).length) return false;
+  const answer = await post("/services/data-labels", { Services: [spec] });
+  return LOST_AFTER_LABEL in answer.Labels[0];
+}
+
+/** @param {any} service */
+function mountKinds(service) {
+  /** @type {MountPlace[]} */
+  const places = recentGet(`/services/${service.ID}/mounts`, "", POLL_SECONDS).data ?? [];
+  return places.map((place) => {
+    const hosts = place.Hostnames.length ? ` on ${place.Hostnames.join(", ")}` : "";
+    return h("p", { class: "hint" }, `${place.Target}: ${place.Kind}${hosts}`);
+  });
 }
 
 /** @param {any} service */
@@ -79,7 +64,9 @@ export function serviceData(service) {
     data.MoveStatus && h("p", { class: data.MoveFailed ? "error" : "hint" }, data.MoveStatus),
     data.LeftOn.length > 0 && h("p", { class: "error" }, `Started without the data on ${data.LeftOn.join(", ")}.`),
   ]);
-  return lines.length > 0 && h("section", { key: "data", class: "names", "aria-label": "Local data" }, lines);
+  const kinds = mountKinds(service);
+  if (!kinds.length && !lines.length) return null;
+  return h("section", { key: "data", class: "names", "aria-label": "Local data" }, kinds, lines);
 }
 
 /** @param {any} service @param {SlotData} data */

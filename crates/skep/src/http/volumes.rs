@@ -34,7 +34,15 @@ pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
             if call.version < crate::settings::ApiVersion(1, 42) && !filters.contains("all") {
                 filters = filters.with("all", "true");
             }
-            call::ok(&volumes.prune(&filters).await?)
+            let mut claimed = Default::default();
+            if filters.flag("all")? == Some(true) {
+                claimed = call.api.swarm.claimed_volumes().await.map_err(|why| {
+                    ApiError::unavailable(format!(
+                        "nothing was pruned, because it is unknown which volumes have the data of services: {why}"
+                    ))
+                })?;
+            }
+            call::ok(&volumes.prune(&filters, &claimed).await?)
         }
         ("GET", ["volumes", name]) => match volumes.inspect(name).await {
             // A volume of this host goes before one of the swarm.

@@ -66,17 +66,3 @@ fn an_operator_sees_and_moves_the_data_of_a_service() {
         is_moved.then_some(()).ok_or(all)
     });
 }
-
-#[test]
-fn the_forms_know_the_same_system_paths_as_the_managers() {
-    let [form, manager] = [
-        include_str!("../../../clients/dashboard/assets/service-data.js"),
-        include_str!("../../../base/objects/src/local_data.rs"),
-    ]
-    .map(|source| {
-        let (_, rest) = source.split_once("const SYSTEM_PATHS").unwrap();
-        let (list, _) = rest.split_once("];").unwrap();
-        Vec::from_iter(list.split('"').skip(1).step_by(2))
-    });
-    assert_eq!(form, manager);
-}

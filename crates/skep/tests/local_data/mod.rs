@@ -3,9 +3,11 @@
 //! The service is PostgreSQL, whose acknowledged rows are checked. Its node has extra tasks, so that a scheduler that
 //! ignored the data would choose another one.
 
+mod beside_dockerd;
 mod compose;
 mod compose_updates;
 mod full_disk;
+mod kinds;
 mod moves;
 mod placement;
 mod project_files;

@@ -6,6 +6,7 @@ mod disk_failure;
 mod existing;
 mod failed_replica;
 mod fencing;
+mod forced_cluster;
 mod group;
 mod kernel;
 mod mirror;

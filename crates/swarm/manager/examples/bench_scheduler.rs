@@ -190,10 +190,7 @@ fn whole(nodes: usize, tasks: usize, services: usize) {
     });
     runtime.block_on(set_up).expect("set up");
     let mut stages = Stages::new(1, UsageBook::new(Clock::system()));
-    let now = Moment {
-        wall: SystemTime::UNIX_EPOCH,
-        monotonic: Duration::ZERO,
-    };
+    let now = Moment::new(SystemTime::UNIX_EPOCH, Duration::ZERO);
     let start = Instant::now();
     stages.load(&store.view(), now);
     let pass = |stages: &mut Stages| {

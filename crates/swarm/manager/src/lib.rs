@@ -71,6 +71,7 @@ pub use unlock::unlock_key;
 /// What leader services use of the manager, beside [`volumes`].
 pub mod support {
     pub use crate::allocator::ingress_network;
+    pub use crate::clock::{Clock, Moment};
     pub use crate::control::service::{create as create_service, update as update_service};
     pub use crate::control::service::{remove as remove_service, with_features};
     pub use crate::control::{config::create as create_config, network::create as create_network};
@@ -101,10 +102,13 @@ pub mod local_data {
     pub use crate::data_location::claim::Claim;
     pub use crate::data_location::data_move::DataMove;
     pub use crate::data_location::inventory::{Inventory, NodeVolume, PathSearch};
-    pub use crate::data_location::names::{describe, hostname, is_path, is_per_node};
-    pub use crate::data_location::search::tasks_with;
-    pub use crate::data_location::slot::{DataSlot, DataUse, single_writer_source};
-    pub use crate::orchestrator::data_moves::requests::{begin, locate, preview};
+    pub use crate::data_location::left_behind::warnings as left_behind_warnings;
+    pub use crate::data_location::mounts::{DataUse, storage_of_volume};
+    pub use crate::data_location::names::{argument_for, describe, hostname, is_path};
+    pub use crate::data_location::search::{is_namesake, tasks_with};
+    pub use crate::data_location::slot::{DataSlot, single_writer_source};
+    pub use crate::orchestrator::data_moves::places::{locate, mount_places, preview};
+    pub use crate::orchestrator::data_moves::requests::begin;
 }
 
 /// Parts of a manager, for tests and benches that run them by themselves.

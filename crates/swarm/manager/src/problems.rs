@@ -7,16 +7,19 @@ use skep_lease::{ReplicaSet, VolumeRecord as _};
 use skep_objects::TaskRow;
 use skep_objects::problems::{NodeFacts, Problem, ServiceFacts, problems};
 use skep_objects::skep_v1::NodeLoad;
-use skep_objects::swarmkit::Node;
+use skep_objects::swarmkit::{Node, Task};
 use skep_store::records::Record as _;
 use skep_store::{StoreObject as _, View};
 
 use crate::address_problems;
 use crate::data_location::data_move::DataMove;
+use crate::data_location::placement::way_out;
+use crate::data_location::slot::DataSlot;
 use crate::engines::Engines;
 use crate::image_records::{HeldBackImages, KeptImages};
 use crate::orchestrator::Hold;
 use crate::orchestrator::rebalance::RebalanceRequest;
+use crate::orchestrator::service::is_down;
 use crate::pending_lookup::PendingLookup;
 use crate::plugin_records::{Grant, Lease};
 use crate::service::LeaderServices;
@@ -39,7 +42,7 @@ impl LeaderServices {
         // The feature that has put a service on hold reports its problems.
         let services = view.services().filter(|it| !Hold::is_on(view, &it.id));
         let services: Vec<_> = services.map(|it| ServiceFacts::of(it)).collect();
-        let mut tasks: Vec<_> = view.tasks().map(|task| TaskRow::of(task)).collect();
+        let mut tasks: Vec<_> = view.tasks().map(|task| row_of(view, task)).collect();
         // During the stop of a move, a new task's error is only the progress.
         let stopping = DataMove::all(view).flatten().filter(DataMove::blocks_tasks);
         let moving: BTreeSet<_> = stopping.flat_map(|it| it.slots).map(|it| it.0).collect();
@@ -91,6 +94,17 @@ impl LeaderServices {
         volumes
             .chain(records.flatten().map(|it| it.to_string()))
             .collect()
+    }
+}
+
+fn row_of(view: &View, task: &Task) -> TaskRow {
+    let is_on_down_node = view.node(&task.node_id).is_some_and(|node| is_down(node));
+    let slot = is_on_down_node
+        .then(|| DataSlot::of_task(view, task))
+        .flatten();
+    TaskRow {
+        way_out: slot.as_ref().map(way_out).unwrap_or_default(),
+        ..TaskRow::of(task)
     }
 }
 

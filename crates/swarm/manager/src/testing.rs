@@ -15,6 +15,7 @@ use crate::control::{ControlServer, Member, Members};
 pub use crate::dispatcher::server::DispatcherServer;
 use crate::founding::certify_founder;
 pub use crate::leader::Leader;
+pub use crate::leader::forced::distrust_state;
 use crate::leader::seed::{self, Founder, NewCluster};
 use crate::leader::{LeaderParts, MembershipControl};
 use crate::service::{LeaderServices, Sessions};

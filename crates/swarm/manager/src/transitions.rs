@@ -75,10 +75,7 @@ mod tests {
 
     #[test]
     fn foreign_transitions_are_not_made() {
-        let now = Moment {
-            wall: std::time::SystemTime::UNIX_EPOCH,
-            monotonic: Default::default(),
-        };
+        let now = Moment::new(std::time::SystemTime::UNIX_EPOCH, Default::default());
         let mut task = Task::default();
         assert!(!advance(
             &mut task,

@@ -1,8 +1,5 @@
 //! Writes a swarm's state to a backup and restores it, and fetches the credentials and policies of volume backups.
 
-use std::time::Duration;
-
-use futures::stream::{FuturesUnordered, StreamExt as _};
 use skep_manager::backup::{self, Header, Restoration};
 use skep_objects::api::swarm::InitRequest;
 use skep_rpc::Kek;
@@ -10,25 +7,12 @@ use skep_rpc::skep_v1::backup_secrets_client::BackupSecretsClient;
 use skep_rpc::skep_v1::backup_states_client::BackupStatesClient;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
+use tonic::Status;
 use tonic::transport::Channel;
-use tonic::{Code, Response, Status};
 use tracing::info;
 
 use crate::error::SwarmError;
 use crate::{SwarmNode, request};
-
-/// How long the managers may take to answer: longer than an election.
-const LEADER_TIMEOUT: Duration = Duration::from_secs(20);
-/// The time between the starts of two attempts.
-const RETRY_DELAY: Duration = Duration::from_secs(1);
-const ATTEMPTS: u8 = 20;
-/// Refusals that another attempt would not change.
-const FINAL: [Code; 4] = [
-    Code::InvalidArgument,
-    Code::NotFound,
-    Code::PermissionDenied,
-    Code::Unimplemented,
-];
 
 impl SwarmNode {
     /// The content of a secret that a volume of this node names for its backups, or why there is none.
@@ -51,38 +35,6 @@ impl SwarmNode {
             async move { BackupStatesClient::new(channel).exchange(report).await }
         };
         self.ask_leader(ask).await
-    }
-
-    /// Asks one manager after the other, without waiting for one that is down. `None` if this node is in no swarm.
-    async fn ask_leader<F>(&self, ask: impl Fn(Channel) -> F) -> Option<Result<Vec<u8>, Status>>
-    where
-        F: Future<Output = Result<Response<Vec<u8>>, Status>>,
-    {
-        // A node that is locked or still starting has no channel, but is a member.
-        if self.refuse_member().is_ok() {
-            return None;
-        }
-        let (ask, mut attempts) = (&ask, FuturesUnordered::new());
-        for number in 0..ATTEMPTS {
-            attempts.push(async move {
-                tokio::time::sleep(RETRY_DELAY * u32::from(number)).await;
-                Some(ask(self.channel(number.into()).await.ok()?).await)
-            });
-        }
-        let first = async {
-            loop {
-                match attempts.next().await? {
-                    Some(Err(status)) if !FINAL.contains(&status.code()) => {}
-                    Some(answer) => return Some(answer.map(Response::into_inner)),
-                    None => {}
-                }
-            }
-        };
-        let answer = tokio::time::timeout(LEADER_TIMEOUT, first)
-            .await
-            .ok()
-            .flatten();
-        Some(answer.unwrap_or_else(|| Err(Status::unavailable("the managers do not answer"))))
     }
 
     /// Returns an encrypted backup of the swarm. The key is the given one, otherwise the swarm's unlock

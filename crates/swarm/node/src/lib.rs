@@ -16,6 +16,7 @@
 
 pub mod address;
 mod address_change;
+mod ask_leader;
 mod assembly;
 mod attach;
 mod backup;

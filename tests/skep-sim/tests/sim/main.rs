@@ -4,6 +4,7 @@
 
 mod backups;
 mod hooks;
+mod local_data;
 mod releases;
 mod schedules;
 mod swarm;

@@ -3,6 +3,7 @@
 //! Each is declared once, in `table.rs`. Warnings, flags, the dashboard's forms and `docs/manual/labels.md` come from there.
 
 pub mod bound_ports;
+pub mod data;
 pub mod extras;
 mod parsers;
 pub mod routes;

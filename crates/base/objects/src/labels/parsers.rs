@@ -4,7 +4,7 @@ use skep_schedule::{RetentionPolicy, Schedule, ZonedSchedule};
 
 use super::extras::Extras;
 use super::routes;
-use crate::{Strategy, backup_destination, go_bool, go_duration, local_data};
+use crate::{Strategy, backup_destination, go_bool, go_duration};
 
 type Checked = Result<(), String>;
 
@@ -52,14 +52,14 @@ pub(super) fn duration(_: &str, value: &str) -> Checked {
 
 pub(super) fn duration_or_never(_: &str, value: &str) -> Checked {
     require(
-        value == local_data::NEVER || go_duration::parse_length(value).is_some(),
+        super::data::parse_lost_after(value).is_some(),
         "a duration like 90s, 5m or 1h30m, or never",
     )
 }
 
 pub(super) fn data_sources(_: &str, value: &str) -> Checked {
     require(
-        local_data::parse_sources(value).is_ok(),
+        super::data::parse_sources(value).is_ok(),
         "volumes and absolute paths, with commas or as a JSON array",
     )
 }

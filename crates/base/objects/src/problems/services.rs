@@ -96,11 +96,16 @@ pub(super) fn problem(
     }
     let lacks = What::Lacks { runs, wanted };
     let mut started = wanted_tasks().filter(|task| matches!(&*task.state, "starting" | "running"));
-    if let Some(node) = started.find_map(|task| down.get(&*task.node)) {
-        let why = format!(
-            "a task waits for {node}, which is down: it has a local volume, no other node can run it, or \
-             {LOST_AFTER_LABEL} is set. To give up that task: docker node update --availability drain {node}"
-        );
+    if let Some((task, node)) = started.find_map(|task| Some((task, down.get(&*task.node)?))) {
+        let why = match task.way_out.as_str() {
+            "" => format!(
+                "a task waits for {node}, which is down: no other node can run it, or {LOST_AFTER_LABEL} is set. \
+                 To give up that task: docker node update --availability drain {node}"
+            ),
+            way_out => {
+                format!("a task waits for {node}, which has its data and is down. {way_out}")
+            }
+        };
         return found(Level::Bad, lacks, &why, 0);
     }
     if let Some(waiting) = wanted_tasks().find(|task| is_blocked(task, now)) {

@@ -20,6 +20,7 @@ mod create;
 mod device;
 mod fill;
 mod image;
+mod incomplete;
 mod measure;
 mod mirror;
 mod options;
@@ -78,6 +79,7 @@ struct Inner {
     known: Mutex<BTreeMap<String, Entry>>,
     turns: Turns,
     changes: broadcast::Sender<String>,
+    incomplete: Mutex<BTreeSet<String>>,
     replication: replicated::Replication,
 }
 
@@ -191,6 +193,7 @@ impl Volumes {
             known: Mutex::new(known),
             turns: Turns::default(),
             changes: broadcast::Sender::new(MAX_UNREAD_CHANGES),
+            incomplete: Mutex::default(),
             replication: replicated::Replication::default(),
         })))
     }

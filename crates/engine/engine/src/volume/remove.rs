@@ -1,6 +1,6 @@
 //! Removes volumes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use skep_objects::ErrorKind;
@@ -121,11 +121,11 @@ impl Volumes {
         Ok(doomed)
     }
 
-    /// Removes unused volumes; only anonymous ones unless the filter `all` is true.
+    /// Removes unused volumes; only anonymous ones unless the filter `all` is true. Those in `kept` stay.
     ///
     /// # Errors
     /// An unknown filter.
-    pub async fn prune(&self, filters: &Filters) -> Result<VolumePrune> {
+    pub async fn prune(&self, filters: &Filters, kept: &BTreeSet<String>) -> Result<VolumePrune> {
         filters.validate(&["all", "label", "label!"])?;
         let all = filters.flag("all")?.unwrap_or(false);
         let wanted: Vec<String> = self
@@ -135,6 +135,7 @@ impl Volumes {
                 // As with Docker, only those of the local driver.
                 entry.record.driver.is_empty()
                     && entry.users.is_empty()
+                    && !kept.contains(&entry.record.name)
                     && (all || entry.labels().contains_key(ANONYMOUS))
             })
             .filter(|entry| {

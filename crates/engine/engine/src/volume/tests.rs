@@ -111,10 +111,13 @@ async fn prune_takes_anonymous_volumes_only_unless_told() {
     let volumes = open(dir.path());
     volumes.create(named("vol1")).await.unwrap();
     let anonymous = volumes.create(VolumeCreate::default()).await.unwrap();
-    let pruned = volumes.prune(&Filters::default()).await.unwrap();
+    let pruned = volumes
+        .prune(&Filters::default(), &Default::default())
+        .await
+        .unwrap();
     assert_eq!(pruned.volumes_deleted, Some(vec![anonymous.name]));
     let pruned = volumes
-        .prune(&Filters::default().with("all", "true"))
+        .prune(&Filters::default().with("all", "true"), &Default::default())
         .await
         .unwrap();
     assert_eq!(pruned.volumes_deleted, Some(vec!["vol1".to_owned()]));

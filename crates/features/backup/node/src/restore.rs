@@ -46,6 +46,8 @@ impl Backups {
             Err(error) if error.kind() == ErrorKind::NotFound => true,
             found => found.map(|_| false)?,
         };
+        // A task that waits for this volume must not start on it before it has its files.
+        let _incomplete = is_new.then(|| volumes.mark_incomplete(volume));
         if is_new {
             volumes
                 .create(self.like_backup(request, &target).await?)
@@ -58,6 +60,7 @@ impl Backups {
             // The original error matters more than an error from this call.
             let _ = volumes.remove(volume, false).await;
         }
+        volumes.note_change(volume);
         restored
     }
 

@@ -173,7 +173,7 @@ fn follow_data(view: &View, service_id: &str, task: &mut TaskSpec) -> Data {
     let is_excluded = node.is_some_and(|it| !meets_constraints(it, task));
     let data = match first {
         None => Data::Unknown,
-        Some((data, _)) if is_excluded && !data.is_required => Data::Ignored,
+        Some((data, _)) if is_excluded && !data.is_data() => Data::Ignored,
         Some(_) => Data::Followed,
     };
     // New constraints move the data only after the hook.

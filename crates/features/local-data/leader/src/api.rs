@@ -1,10 +1,12 @@
-//! Registers the feature, with its routes. The leader answers both.
+//! Registers the feature, with its routes.
 
 use skep_api::{
     ApiError, Call, Feature, Response, Result, Role, Route, ServiceChange, Setup, call, lookup,
 };
 use skep_async_trait::async_trait;
+use skep_manager::local_data;
 use skep_objects::api::route::AuditInput;
+use skep_objects::local_data::project::Project;
 use skep_objects::local_data::{MoveRequest, SlotData};
 use skep_objects::swarmkit::{Service, ServiceSpec, update_config::UpdateOrder};
 use skep_rpc::skep_v1::data_moves_client::DataMovesClient;
@@ -15,6 +17,12 @@ use crate::service::LocalDataLeader;
 const ROUTES: &[Route] = &[
     Route::unaudited("GET services/*/data", Role::Viewer, |call, id| {
         Box::pin(locate(call, id))
+    }),
+    Route::unaudited("GET services/*/mounts", Role::Viewer, |call, id| {
+        Box::pin(mount_places(call, id))
+    }),
+    Route::unaudited("POST services/data-labels", Role::Viewer, |call, _| {
+        Box::pin(data_labels(call))
     }),
     Route::audited("POST services/*/move", Role::Operator, moved, |call, id| {
         Box::pin(begin_move(call, id))
@@ -37,6 +45,11 @@ impl Feature for LocalDataFeature {
 
     async fn admit_service(&self, call: &Call, change: &mut ServiceChange) -> Result<()> {
         change.warnings.extend(order_warning(call, &change.spec));
+        if let Ok(view) = call.api.swarm.view() {
+            // The doctor lists unreadable records.
+            let left_behind = local_data::left_behind_warnings(&view, &change.spec);
+            change.warnings.extend(left_behind.unwrap_or_default());
+        }
         Ok(())
     }
 }
@@ -78,6 +91,22 @@ async fn locate(call: Call, id: &str) -> Result<Response> {
     call::ok(&located.map_err(|error| ApiError::internal(error.to_string()))?)
 }
 
+async fn mount_places(call: Call, id: &str) -> Result<Response> {
+    let service = lookup::service(&call.api.manager()?, id).await?;
+    let places = local_data::mount_places(&call.api.swarm.view()?, &service.into());
+    call::ok(&places.map_err(|error| ApiError::internal(error.to_string()))?)
+}
+
+/// Changes nothing: the client deploys the services with these labels.
+async fn data_labels(mut call: Call) -> Result<Response> {
+    let project: Project = call.json().await?;
+    call.api.manager()?;
+    let view = call.api.swarm.view()?;
+    let storage_of = |volume: &str| local_data::storage_of_volume(&view, volume, None);
+    let labels = project.labels(&storage_of);
+    call::ok(&labels.map_err(|error| ApiError::invalid(error.to_string()))?)
+}
+
 fn explain(status: Status) -> ApiError {
     match status.code() {
         Code::Unimplemented => ApiError::not_implemented(
@@ -97,7 +126,7 @@ fn order_warning(call: &Call, spec: &ServiceSpec) -> Option<String> {
         ..Service::default()
     };
     let view = call.api.swarm.view().ok()?;
-    let source = skep_manager::local_data::single_writer_source(&view, &service)?;
+    let source = local_data::single_writer_source(&view, &service)?;
     Some(format!(
         "with start-first, two tasks write to {source} during an update, which corrupts most databases. \
          For a database, use stop-first"

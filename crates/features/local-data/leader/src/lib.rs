@@ -5,10 +5,12 @@
 //! - `reports`: stores what nodes have, and how far their moves are.
 //! - `assignments`: what nodes are to copy and to look for.
 //! - `problems`: starts without data, and moves that fail.
+//! - `claimed`: what `volume prune` leaves alone.
 //! - `cleanup`: removes records that are no longer needed.
 
 mod api;
 mod assignments;
+mod claimed;
 mod cleanup;
 mod problems;
 mod reports;

@@ -4,12 +4,15 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use skep_manager::local_data::{
-    Claim, DataMove, Inventory, NodeVolume, PathSearch, hostname, is_path, tasks_with,
+    Claim, DataMove, DataSlot, Inventory, NodeVolume, PathSearch, hostname, is_namesake, is_path,
+    tasks_with,
 };
 use skep_manager::support::ControlError;
+use skep_objects::local_data::storage::Storage;
+use skep_objects::swarmkit::{Task, TaskState};
 use skep_objects::volume_moves::{Content, MAX_VOLUMES, Phase, Progress, Report};
 use skep_store::records::NamedRecord as _;
-use skep_store::{Store, Tx, TxError, UpdateError};
+use skep_store::{Store, StoreObject as _, Tx, TxError, UpdateError};
 
 /// That of a file name. Longer ones are those of plugins.
 const MAX_NAME_BYTES: usize = 255;
@@ -60,6 +63,7 @@ async fn store_inventory(
         )));
     }
     let known = Inventory::of(&store.view(), node).map_err(TxError::from)?;
+    let has_reported = known.is_some();
     let mut names = known.map(|it| it.volumes).unwrap_or_default();
     names.extend(volumes.keys().cloned());
     let mut updates = Vec::new();
@@ -67,7 +71,12 @@ async fn store_inventory(
         let content = volumes.get(&name).copied();
         updates.push(move |tx: &mut Tx| {
             if !NodeVolume::is_on(tx, &name, node) {
-                note_late_find(tx, node, &name, content)?;
+                // Newer files may be the slot's own, after a move that restored managers have forgotten.
+                let older = older_than_claims(tx, &name, content)?;
+                note_late_find(tx, node, &name, if has_reported { older } else { content })?;
+            }
+            if content.is_none() {
+                note_vanished(tx, node, &name)?;
             }
             set_volume(tx, node, &name, content)
         });
@@ -107,6 +116,9 @@ fn change_volume(
         };
         inventory.put(tx)?;
     }
+    if content.is_none() {
+        end_claims(tx, node, name)?;
+    }
     set_volume(tx, node, name, content)
 }
 
@@ -117,22 +129,91 @@ fn set_volume(
     content: Option<Content>,
 ) -> Result<(), TxError> {
     let old = NodeVolume::of(tx, name, node)?;
-    let new = content.map(|content| NodeVolume {
+    let Some(content) = content else {
+        return old.map_or(Ok(()), |old| old.remove(tx));
+    };
+    let mut new = NodeVolume {
         volume: name.to_owned(),
         node: node.to_owned(),
         content,
-    });
-    if let Some(old) = old.filter(|old| new.as_ref().is_none_or(|new| new.name() != old.name())) {
+        is_awaited: false,
+    };
+    // Each start and stop of a task is reported, and must not read the claims of all replicas.
+    if old.as_ref().is_none_or(|old| old.is_awaited) {
+        new.is_awaited = !end_waits(tx, &new)?;
+    }
+    if let Some(old) = old.filter(|old| old.name() != new.name()) {
         old.remove(tx)?;
-        for mut claim in Claim::on(tx, name)? {
-            claim.left_on.remove(node);
-            match claim.node == node {
-                true => claim.remove(tx)?,
-                false => claim.put(tx)?,
-            }
+        if content.storage() == Storage::Other {
+            end_claims(tx, node, name)?;
         }
     }
-    new.map_or(Ok(()), |it| it.put(tx))
+    new.put(tx)
+}
+
+/// An operator has removed the volume, or a move has set it aside.
+fn end_claims(tx: &mut Tx, node: &str, volume: &str) -> Result<(), TxError> {
+    for mut claim in Claim::on(tx, volume)? {
+        if claim.node == node {
+            claim.remove(tx)?;
+        } else {
+            claim.left_on.remove(node);
+            claim.abandoned_copies.remove(node);
+            claim.put(tx)?;
+        }
+    }
+    Ok(())
+}
+
+/// The node lacks a volume that it had, and has not reported its removal.
+fn note_vanished(tx: &mut Tx, node: &str, volume: &str) -> Result<(), TxError> {
+    let last_change = NodeVolume::of(tx, volume, node)?.map_or(0, |known| known.content.modified);
+    for mut claim in Claim::on(tx, volume)? {
+        if claim.node != node {
+            claim.left_on.remove(node);
+            claim.put(tx)?;
+        } else if claim.is_data && tx.service_by_name(&claim.service).is_some() {
+            claim.vanished.get_or_insert(tx.now().seconds);
+            claim.since = claim.since.max(last_change);
+            // It must not fall back to an earlier node.
+            claim.tentative = None;
+            claim.put(tx)?;
+        } else {
+            claim.remove(tx)?;
+        }
+    }
+    Ok(())
+}
+
+/// Ends the waits for a vanished volume that has its files again, or that the slot's task has created anew. Returns
+/// whether none is left.
+fn end_waits(tx: &mut Tx, returned: &NodeVolume) -> Result<bool, TxError> {
+    let NodeVolume {
+        volume,
+        node,
+        content,
+        ..
+    } = returned;
+    let mut have_all_ended = true;
+    for mut claim in Claim::vanished_from(tx, volume, node)? {
+        let is_own = |task: &Task| {
+            let slot = DataSlot::of_task(tx, task);
+            slot.is_some_and(|slot| {
+                slot.service.name() == claim.service && slot.number == claim.slot
+            })
+        };
+        let has_started = tasks_with(tx, volume, node)
+            .any(|task| task.observed_state() >= TaskState::Starting && is_own(task));
+        if has_started {
+            claim.left_on.insert(node.clone(), claim.hostname.clone());
+        } else if content.is_empty || content.is_used || is_namesake(tx, &claim, node)? {
+            have_all_ended = false;
+            continue;
+        }
+        claim.vanished = None;
+        claim.put(tx)?;
+    }
+    Ok(have_all_ended)
 }
 
 /// The node could not report this data when a slot looked for it and then started empty.
@@ -151,7 +232,10 @@ fn note_late_find(
     for mut claim in claims.into_iter().filter(|it| it.began_empty) {
         // Then it may be the slot's own data, which the scheduler decides: the host has joined again, or the data has
         // moved since the swarm's backup.
-        if tx.node(&claim.node).is_none() || hostname(tx, node) == claim.hostname {
+        let may_be_own = tx.node(&claim.node).is_none()
+            || claim.vanished.is_some()
+            || hostname(tx, node) == claim.hostname;
+        if may_be_own || claim.abandoned_copies.contains(node) {
             continue;
         }
         claim
@@ -160,6 +244,16 @@ fn note_late_find(
         claim.put(tx)?;
     }
     Ok(())
+}
+
+/// None if the content has changed since a slot first got the source.
+fn older_than_claims(
+    tx: &Tx,
+    source: &str,
+    content: Option<Content>,
+) -> Result<Option<Content>, TxError> {
+    let first_use = Claim::on(tx, source)?.iter().map(|claim| claim.since).min();
+    Ok(content.filter(|content| Some(content.modified) < first_use))
 }
 
 fn answer(
@@ -175,13 +269,8 @@ fn answer(
     search.pending.remove(node);
     search.answers.insert(node.to_owned(), content);
     // On shared storage the node sees what the slot itself has written since.
-    let first_use = Claim::on(tx, path)?.iter().map(|it| it.since).min();
-    note_late_find(
-        tx,
-        node,
-        path,
-        content.filter(|it| Some(it.modified) < first_use),
-    )?;
+    let older = older_than_claims(tx, path, content)?;
+    note_late_find(tx, node, path, older)?;
     search.put(tx)
 }
 

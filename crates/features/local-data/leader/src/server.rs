@@ -15,7 +15,7 @@ use skep_store::{Store, TxError, UpdateError};
 use tokio::sync::watch;
 use tonic::{Request, Response, Status};
 
-use crate::{assignments, reports};
+use crate::{assignments, claimed, reports};
 
 /// What exists while this manager leads.
 #[derive(Debug)]
@@ -57,6 +57,13 @@ impl LocalData for Server {
         let (leading, node) = (self.leading.get()?, caller_of(&request)?.node_id);
         reports::store(&leading.store, &node, decode(request.get_ref())?).await?;
         Ok(Response::new(()))
+    }
+
+    async fn claimed(&self, request: Request<()>) -> Result<Response<Vec<u8>>, Status> {
+        let view = self.leading.get()?.store.view();
+        let volumes =
+            claimed::volumes_on(&view, &caller_of(&request)?.node_id).map_err(TxError::from);
+        encode(&volumes.map_err(ControlError::from)?).map(Response::new)
     }
 }
 

@@ -7,7 +7,9 @@ use std::path::Path;
 use skep_engine::volume::{ANONYMOUS, DRIVER, Volumes};
 use skep_objects::INCOMING_LABEL;
 use skep_objects::api::volume::Volume;
+use skep_objects::local_data::storage::Storage;
 use skep_objects::volume_moves::Content;
+use skep_runtime::device_mount::is_mounted;
 
 /// The entries of a directory whose times count.
 const MAX_ENTRIES: usize = 100;
@@ -28,7 +30,7 @@ fn read(path: &Path) -> io::Result<Content> {
     let mut content = Content {
         modified: own.ctime(),
         is_empty: own.is_dir(),
-        is_remote: false,
+        ..Content::default()
     };
     if own.is_dir() {
         for entry in path.read_dir()?.take(MAX_ENTRIES) {
@@ -41,23 +43,40 @@ fn read(path: &Path) -> io::Result<Content> {
     Ok(content)
 }
 
-/// None unless a service can mount the volume by this name, and it is not a replicated one.
+/// None unless a service can mount the volume by this name now, and it is not a replicated one.
 pub fn of_volume(volumes: &Volumes, name: &str) -> Option<Content> {
     let volume = volumes.stored(name)?;
     let is_replicated = volume.driver == DRIVER && volume.scope == "global";
-    if has_label(&volume, ANONYMOUS) || has_label(&volume, INCOMING_LABEL) || is_replicated {
+    let is_incomplete = has_label(&volume, INCOMING_LABEL) || volumes.is_incomplete(name);
+    if has_label(&volume, ANONYMOUS) || is_incomplete || is_replicated {
         return None;
     }
-    if is_remote(&volume) {
+    let storage = storage_of(&volume);
+    if storage != Storage::Volume {
+        // Its files are not looked at, because a file server may hang.
         return Some(Content {
             is_remote: true,
+            is_host_path: storage == Storage::HostPath,
             ..Content::default()
         });
     }
-    let mut content = of_path(volume.mountpoint.as_ref()).unwrap_or_default();
+    let mut content = match of_path(volume.mountpoint.as_ref()) {
+        Some(content) => content,
+        None if volume.driver == DRIVER => Content::default(),
+        None => return None,
+    };
+    content.is_used = !volumes.users_of(name).is_empty();
     // An image may not be mounted, and a running container may write at any time.
-    content.is_empty &= volume.driver != DRIVER && volumes.users_of(name).is_empty();
+    content.is_empty &= volume.driver != DRIVER && !content.is_used;
     Some(content)
+}
+
+/// Whether the engine still lists a volume whose directory is gone.
+pub fn has_lost_directory(volumes: &Volumes, name: &str) -> bool {
+    let volume = volumes
+        .stored(name)
+        .filter(|volume| volume.driver == "local");
+    volume.is_some_and(|volume| of_path(volume.mountpoint.as_ref()).is_none())
 }
 
 pub fn has_label(volume: &Volume, label: &str) -> bool {
@@ -67,11 +86,20 @@ pub fn has_label(volume: &Volume, label: &str) -> bool {
         .is_some_and(|it| it.contains_key(label))
 }
 
-/// Whether a plugin, a file server or a device has its files.
-pub fn is_remote(volume: &Volume) -> bool {
-    let has_device = volume
-        .options
-        .as_ref()
-        .is_some_and(|it| it.contains_key("device"));
-    has_device || !["local", DRIVER].contains(&&*volume.driver)
+/// Where the files of a volume of this host alone are. Only an ordinary [`Storage::Volume`] can be copied or replaced.
+pub fn storage_of(volume: &Volume) -> Storage {
+    if volume.driver == DRIVER {
+        return Storage::Volume;
+    }
+    let options = volume.options.clone().unwrap_or_default();
+    let directory = Path::new(&volume.mountpoint);
+    let is_redirected = || directory.is_symlink() || is_mounted(directory);
+    match Storage::of_driver(&volume.driver, &options) {
+        Storage::Volume if is_redirected() => Storage::HostPath,
+        // Options such as `size` leave the files in the engine's directory.
+        Storage::Other if volume.driver == "local" && !options.contains_key("device") => {
+            Storage::Volume
+        }
+        storage => storage,
+    }
 }

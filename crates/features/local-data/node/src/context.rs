@@ -7,7 +7,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use skep_agent::Executor;
 use skep_engine::Engine;
-use skep_objects::volume_moves::{Assignments, MoveAssignment, Phase, Progress};
+use skep_objects::volume_moves::{Assignments, Content, MoveAssignment, Phase, Progress};
 use skep_rpc::NodeIdentity;
 use skep_supervisor::StatusHandle;
 use tokio::runtime::Handle;
@@ -33,6 +33,8 @@ pub struct Context {
     pub copies: Semaphore,
     /// Held while a volume is replaced, so that it is not reported as removed in between.
     pub renaming: Mutex<()>,
+    /// The volumes that the managers know of. They outlast a session, so that a removal during an outage is reported.
+    pub reported: Mutex<BTreeMap<String, Content>>,
 }
 
 impl Context {

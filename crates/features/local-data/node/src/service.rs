@@ -29,6 +29,7 @@ pub fn start(agent: &ServiceContext<'_>, status: StatusHandle) -> Arc<dyn NodeSe
         progress: Default::default(),
         copies: Semaphore::new(CONCURRENT_COPIES),
         renaming: Default::default(),
+        reported: Default::default(),
     });
     target::remove_leftovers(&context);
     context

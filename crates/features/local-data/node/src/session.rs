@@ -19,6 +19,8 @@ use crate::{content, source, target};
 
 /// The managers give up a move whose source is silent.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(30);
+/// No event says that a user has linked or mounted the directory of an empty volume.
+const LINK_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 const REPORT_TIMEOUT: Duration = Duration::from_secs(60);
 
 type Ended = Result<Infallible, Status>;
@@ -99,6 +101,9 @@ async fn describe(
     context: &Arc<Context>,
     names: Option<BTreeSet<String>>,
 ) -> Result<BTreeMap<String, Option<Content>>, Status> {
+    if names.as_ref().is_some_and(BTreeSet::is_empty) {
+        return Ok(BTreeMap::new());
+    }
     let context = Arc::clone(context);
     let described = spawn_blocking(move || {
         let (volumes, _renaming) = (context.engine.volumes(), context.renaming.lock());
@@ -110,25 +115,82 @@ async fn describe(
     described.await.map_err(internal)
 }
 
+/// The managers take a volume that is missing from it as vanished, so removals are reported first.
+async fn send_inventory(context: &Arc<Context>, channel: &Channel) -> Result<(), Status> {
+    let all = describe(context, None).await?;
+    let mut removed = Vec::from_iter(context.reported.lock().keys().cloned());
+    removed.retain(|name| !all.contains_key(name));
+    for name in removed {
+        send(
+            channel,
+            Report::Volume {
+                name,
+                content: None,
+            },
+        )
+        .await?;
+    }
+    let present = all
+        .into_iter()
+        .filter_map(|(name, content)| Some((name, content?)));
+    let volumes = BTreeMap::from_iter(present);
+    let inventory = Report::Inventory {
+        addr: context.addr,
+        volumes: volumes.clone(),
+    };
+    send(channel, inventory).await?;
+    *context.reported.lock() = volumes;
+    Ok(())
+}
+
+async fn send_change(
+    context: &Arc<Context>,
+    channel: &Channel,
+    name: String,
+    content: Option<Content>,
+) -> Result<(), Status> {
+    if context.reported.lock().get(&name) == content.as_ref() {
+        return Ok(());
+    }
+    if content.is_none() && has_vanished(context, &name).await? {
+        return send_inventory(context, channel).await;
+    }
+    let change = Report::Volume {
+        name: name.clone(),
+        content,
+    };
+    send(channel, change).await?;
+    let mut reported = context.reported.lock();
+    match content {
+        Some(content) => reported.insert(name, content),
+        None => reported.remove(&name),
+    };
+    if reported.len() > MAX_VOLUMES {
+        return Err(Status::resource_exhausted(format!(
+            "the node has more than {MAX_VOLUMES} named volumes"
+        )));
+    }
+    Ok(())
+}
+
+async fn has_vanished(context: &Context, name: &str) -> Result<bool, Status> {
+    let volumes = context.engine.volumes().clone();
+    let name = name.to_owned();
+    let checked = spawn_blocking(move || content::has_lost_directory(&volumes, &name));
+    checked.await.map_err(internal)
+}
+
 /// One loop sends both, so that the managers know that a volume is gone when they hear that it is set aside.
 async fn report(context: &Arc<Context>, channel: &Channel) -> Ended {
     let (mut changes, mut progress) = (
         context.engine.volumes().changes(),
         context.progress.subscribe(),
     );
-    let all = describe(context, None).await?.into_iter();
-    let mut volumes: BTreeMap<_, _> = all.filter_map(|(name, it)| Some((name, it?))).collect();
-    send(
-        channel,
-        Report::Inventory {
-            addr: context.addr,
-            volumes: volumes.clone(),
-        },
-    )
-    .await?;
+    send_inventory(context, channel).await?;
     context.status.succeeded();
     let (mut changed, mut sent) = (BTreeSet::new(), BTreeMap::new());
     let mut heartbeat = Instant::now() + HEARTBEAT_INTERVAL;
+    let mut link_check = Instant::now() + LINK_CHECK_INTERVAL;
     loop {
         let moves = progress.borrow_and_update().clone();
         while !changes.is_empty() {
@@ -136,18 +198,7 @@ async fn report(context: &Arc<Context>, channel: &Channel) -> Ended {
             changed.insert(changes.try_recv().map_err(internal)?);
         }
         for (name, content) in describe(context, Some(std::mem::take(&mut changed))).await? {
-            let before = match content {
-                Some(content) => volumes.insert(name.clone(), content),
-                None => volumes.remove(&name),
-            };
-            if volumes.len() > MAX_VOLUMES {
-                return Err(Status::resource_exhausted(format!(
-                    "the node has more than {MAX_VOLUMES} named volumes"
-                )));
-            }
-            if before != content {
-                send(channel, Report::Volume { name, content }).await?;
-            }
+            send_change(context, channel, name, content).await?;
         }
         for (id, progress) in moves.clone() {
             if sent.get(&id) != Some(&progress) {
@@ -158,6 +209,12 @@ async fn report(context: &Arc<Context>, channel: &Channel) -> Ended {
         tokio::select! {
             name = changes.recv() => drop(changed.insert(name.map_err(internal)?)),
             _ = progress.changed() => {}
+            () = sleep_until(link_check) => {
+                link_check = Instant::now() + LINK_CHECK_INTERVAL;
+                let reported = context.reported.lock();
+                let empty = reported.iter().filter(|(_, content)| content.is_empty);
+                changed.extend(empty.map(|(name, _)| name.clone()));
+            }
             () = sleep_until(heartbeat), if !sent.is_empty() => {
                 heartbeat = Instant::now() + HEARTBEAT_INTERVAL;
                 sent.clear();

@@ -7,13 +7,14 @@ use std::time::{Duration, Instant};
 use skep_async::spawn_blocking;
 use skep_engine::VolumeContent;
 use skep_objects::api::volume::VolumeCreate;
+use skep_objects::local_data::storage::Storage;
 use skep_objects::volume_moves::{MoveAssignment, Phase, Progress};
 use skep_rpc::{BlockingLink, NodeProtocol};
 use skep_tree_sync::{Sender, size_of_tree};
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 
-use crate::content::is_remote;
+use crate::content::storage_of;
 use crate::context::{Context, USER};
 use crate::protocol::{Answer, Failure, Offer, STEP_TIMEOUT, Step};
 
@@ -192,8 +193,10 @@ fn offer(
         .iter()
         .filter_map(|it| volumes.stored(it))
     {
-        if is_remote(&volume) {
-            return Err(format!("volume {} is not on the node's own disk", volume.name).into());
+        if storage_of(&volume) != Storage::Volume {
+            // The managers have an older report, from before it was linked or mounted.
+            volumes.note_change(&volume.name);
+            return Err(format!("volume {} is not in skep's own directory", volume.name).into());
         }
         let content = volumes.open_content(&volume.name, &format!("{USER}-{id}"))?;
         let spec = VolumeCreate {

@@ -10,13 +10,14 @@ use skep_engine::volume::DRIVER;
 use skep_objects::INCOMING_LABEL;
 use skep_objects::api::volume::VolumeCreate;
 use skep_objects::ids::new_id;
+use skep_objects::local_data::storage::Storage;
 use skep_objects::volume_moves::{MoveAssignment, Phase};
 use skep_rpc::{BlockingLink, NodeStream};
 use skep_tree_sync::Receiver;
 use tokio::time::timeout;
 use tracing::{info, warn};
 
-use crate::content::{has_label, is_remote};
+use crate::content::{has_label, storage_of};
 use crate::context::{Context, USER};
 use crate::protocol::{Answer, Failure, Offer, STEP_TIMEOUT, Step};
 
@@ -108,9 +109,10 @@ async fn prepare(context: &Context, assignment: &MoveAssignment) -> Result<(), F
         .iter()
         .filter_map(|it| volumes.stored(it))
     {
-        if is_remote(&own) || !volumes.users_of(&own.name).is_empty() {
+        if storage_of(&own) != Storage::Volume || !volumes.users_of(&own.name).is_empty() {
+            volumes.note_change(&own.name);
             return Err(format!(
-                "the target has its own volume {}, which is in use or not on its disk",
+                "the target has its own volume {}, which is in use or not in skep's own directory",
                 own.name
             )
             .into());

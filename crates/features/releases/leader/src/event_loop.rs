@@ -8,6 +8,7 @@ use futures::stream::FuturesUnordered;
 use skep_api::task_output::mask_secrets;
 use skep_async_trait::async_trait;
 use skep_manager::Term;
+use skep_manager::support::Clock;
 use skep_manager::support::ControlError;
 use skep_objects::labels::STACK;
 use skep_objects::swarmkit::TaskState;
@@ -74,6 +75,7 @@ fn load(view: &View, name: &str) -> Result<Option<Progress>> {
 async fn carry_out(term: &Term, output: &dyn TaskOutput, name: &str) -> Result<()> {
     let now = || millis(timestamp(term.store.now()));
     let (resumed_at, mut refused_at) = (now(), None);
+    let clock = Clock::of(&term.store);
     loop {
         let (view, mut watch) = term.store.watch();
         let Some(seen) = load(&view, name)? else {
@@ -90,6 +92,7 @@ async fn carry_out(term: &Term, output: &dyn TaskOutput, name: &str) -> Result<(
                 specs,
                 progress,
                 resumed_at,
+                moment: clock.now(),
                 health: BTreeMap::new(),
             }
             .advance(tx)

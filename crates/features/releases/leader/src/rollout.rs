@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use skep_manager::LeaderServices;
 use skep_manager::support::HookStatus;
+use skep_manager::support::Moment;
 use skep_objects::release::{Condition, State};
 use skep_objects::swarmkit::Task;
 use skep_objects::swarmkit::update_status::UpdateState;
@@ -39,6 +40,8 @@ pub struct Rollout<'a> {
     pub progress: Progress,
     /// When this leader took the release over. A time without a leader is no lack of progress.
     pub resumed_at: i64,
+    /// It knows the jumps of the wall clock since then.
+    pub moment: Moment,
     /// Of the services that have their new specs.
     pub health: BTreeMap<String, Health>,
 }

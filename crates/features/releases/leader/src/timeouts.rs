@@ -1,5 +1,7 @@
 //! Decides how long a running release keeps waiting. Times are milliseconds since 1970.
 
+use std::time::{Duration, SystemTime};
+
 use skep_objects::release::PROGRESS_TIMEOUT_SECONDS;
 
 use crate::health::{Health, allowed_pause, created_at};
@@ -14,12 +16,21 @@ const FAILING_TIMEOUT_MS: i64 = 90_000;
 const BUSY_TIMEOUT_MS: i64 = 60 * 60 * 1000;
 
 impl Rollout<'_> {
+    /// A past time as the wall clock would have shown it with its present setting, so that a jump ends no wait.
+    fn adjusted(&self, time: i64, now: i64) -> i64 {
+        let stamp = SystemTime::UNIX_EPOCH + Duration::from_millis(time.unsigned_abs());
+        let age = self.moment.since(&stamp.into()).as_millis();
+        now.saturating_sub(i64::try_from(age).unwrap_or(i64::MAX))
+    }
+
     /// The start and the length of the time limit.
     fn timeout(&self, now: i64, has_hook: bool, is_busy: bool) -> (i64, i64) {
-        let since = self.resumed_at.max(self.progress.progressed_at);
+        let since = self
+            .adjusted(self.resumed_at, now)
+            .max(self.adjusted(self.progress.progressed_at, now));
         match self.progress.options.timeout_seconds {
             Some(seconds) => (
-                (self.progress.release.created + 1) * 1000,
+                self.adjusted(self.progress.release.created * 1000, now) + 1000,
                 i64::from(seconds) * 1000,
             ),
             // Hooks have their own timeouts.
@@ -45,7 +56,7 @@ impl Rollout<'_> {
         let unready = Vec::from_iter(self.health.iter().filter(|it| !it.1.is_ready(now)));
         let hook = steps.iter().find(|it| it.stage == Stage::HookRuns);
         let has_waited = self.progress.options.timeout_seconds.is_none()
-            && now - progressed_at >= FAILING_TIMEOUT_MS;
+            && now - self.adjusted(*progressed_at, now) >= FAILING_TIMEOUT_MS;
         let is_failing = |it: &Health| {
             let recent = it
                 .failed

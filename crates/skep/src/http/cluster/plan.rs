@@ -1,4 +1,4 @@
-//! `POST /services/plan`: which tasks a spec would restart, and which data it would move.
+//! `POST /services/plan`: which tasks a spec would restart, the kinds of its mounts, and which data it would move.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ use skep_store::{StoreObject as _, View};
 
 use super::admission::admit;
 use crate::http::call::{self, Call, Response};
-use crate::http::error::Result;
+use crate::http::error::{ApiError, Result};
 
 pub async fn service(mut call: Call) -> Result<Response> {
     let body: api::ServiceSpec = call.json().await?;
@@ -24,8 +24,10 @@ pub async fn service(mut call: Call) -> Result<Response> {
     let ServiceChange { spec, current, .. } = admit(call, ChangeKind::DryRun, body, stored).await?;
     let mut service = current.unwrap_or_default();
     (service.spec, service.spec_version) = (Some(spec), None);
+    let mounts = skep_manager::local_data::mount_places(&view, &service.clone().into());
     call::ok(&json!({
         "Restarts": restarts(&view, &service),
+        "Mounts": mounts.map_err(|error| ApiError::internal(error.to_string()))?,
         "Data": skep_manager::local_data::preview(&view, &service),
     }))
 }

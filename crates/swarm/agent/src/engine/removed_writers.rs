@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use skep_engine::{ContainerStatus, Engine, Phase};
-use skep_objects::local_data::is_data_path;
+use skep_objects::local_data::kind::is_system_path;
 use skep_objects::swarmkit::{Task, mount};
 
 use super::container::container_spec;
@@ -63,7 +63,10 @@ impl RemovedWriters {
 
 pub(super) fn written_sources(task: &Task) -> impl Iterator<Item = &String> {
     let mounts = container_spec(task).into_iter().flat_map(|it| &it.mounts);
-    let data = mounts.filter(|it| it.r#type() == mount::Type::Volume || is_data_path(&it.source));
+    let data = mounts.filter(|it| {
+        it.r#type() == mount::Type::Volume
+            || it.source.starts_with('/') && !is_system_path(&it.source)
+    });
     data.filter(|it| !it.readonly && !it.source.is_empty())
         .map(|it| &it.source)
 }

@@ -12,6 +12,9 @@ use super::names::{Read, hostname, prefix};
 use crate::rejections::has_never_started;
 use crate::transitions::is_live;
 
+/// After so many failed starts in a row, a slot leaves the node of a preferred mount.
+const MAX_FAILED_STARTS: usize = 3;
+
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Claim {
@@ -22,7 +25,7 @@ pub struct Claim {
     pub node: String,
     /// For when the node is removed.
     pub hostname: String,
-    /// When the data came to the node, in seconds since 1970.
+    /// When the data came to the node or, if it has vanished, last changed there. In seconds since 1970.
     pub since: i64,
     /// The nodes with data that the slot has started without, with their host names.
     pub left_on: BTreeMap<String, String>,
@@ -31,6 +34,27 @@ pub struct Claim {
     /// When a restore of the swarm removed the node, which may join again under another id.
     pub restored: Option<i64>,
     pub tentative: Option<Tentative>,
+    /// The source has been the slot's data, and stays that if the service gets more replicas.
+    pub is_data: bool,
+    /// When the node was found to lack the volume, although no operator had removed it.
+    pub vanished: Option<i64>,
+    /// The node on which the slot had lost the data before it was found on this one.
+    pub lost_on: Option<String>,
+    /// Counted only for a preferred mount.
+    pub failed_starts: FailedStarts,
+    /// The data that the slot no longer mounted when it began empty with this source.
+    pub replaces: BTreeSet<String>,
+    /// The nodes on which a move that was not committed may have left a copy under the volume's name.
+    pub abandoned_copies: BTreeSet<String>,
+}
+
+/// The slot's latest tasks on the claim's node, if they have all failed to start.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct FailedStarts {
+    /// Failures of another spec do not count.
+    pub spec_version: u64,
+    pub tasks: BTreeSet<String>,
 }
 
 /// Lets the slot try another node if its first task on this one cannot start.
@@ -44,6 +68,20 @@ pub struct Tentative {
     pub previous: Option<Box<Claim>>,
     /// This node, and those on which earlier tasks could not start. Their volumes have only the image's files.
     pub tried: BTreeSet<String>,
+    /// The slot has left the previous node after failed starts. It stays here only if this task gets going.
+    pub is_after_failures: bool,
+}
+
+impl Tentative {
+    /// Whether the task has turned out not to run on the node.
+    fn is_void(&self, view: &View) -> bool {
+        let is_given_up =
+            |task: &Task| !is_live(task) && task.observed_state() < TaskState::Running;
+        self.has_failed
+            || view.task(&self.task).is_some_and(|task| {
+                has_never_run(task) || self.is_after_failures && is_given_up(task)
+            })
+    }
 }
 
 impl Record for Claim {
@@ -67,37 +105,71 @@ impl Claim {
         Self::with_id_prefix(view, &prefix("data-claim", source))
     }
 
+    /// The claims that wait for a volume to return to a node.
+    pub fn vanished_from(view: &View, volume: &str, node: &str) -> Read<Vec<Self>> {
+        let mut claims = Self::on(view, volume)?;
+        claims.retain(|claim| claim.node == node && claim.vanished.is_some());
+        Ok(claims)
+    }
+
     /// This claim, or the previous one if no task has run on the node.
     #[must_use]
     pub fn effective(self, view: &View) -> Option<Self> {
-        let has_failed = |it: &Tentative| {
-            it.has_failed || view.task(&it.task).is_some_and(|it| has_never_run(it))
-        };
-        match self.tentative.as_ref().is_some_and(has_failed) {
-            true => self.tentative?.previous.map(|it| *it),
-            false => Some(self),
+        match self.tentative {
+            Some(tentative) if tentative.is_void(view) => tentative.previous.map(|claim| *claim),
+            _ => Some(self),
         }
     }
 
-    /// Notes that an operator has chosen this node's data.
+    /// Notes that an operator has chosen what this node has.
     pub fn accept(&mut self) {
         self.left_on.clear();
-        (self.began_empty, self.tentative) = (false, None);
+        self.replaces.clear();
+        self.began_empty = false;
+        self.is_data = false;
+        self.vanished = None;
+        self.tentative = None;
+        self.failed_starts = FailedStarts::default();
+    }
+
+    /// Whether tasks with this one's spec have failed to start on the node too often.
+    #[must_use]
+    pub fn has_failed_too_often(&self, task: &Task) -> bool {
+        self.failed_starts.spec_version == spec_version(task)
+            && self.failed_starts.tasks.len() >= MAX_FAILED_STARTS
+    }
+
+    pub(super) fn note_failed_start(&mut self, task: &Task) {
+        if self.failed_starts.spec_version != spec_version(task) {
+            self.failed_starts.spec_version = spec_version(task);
+            self.failed_starts.tasks.clear();
+        }
+        if self.failed_starts.tasks.len() < MAX_FAILED_STARTS {
+            self.failed_starts.tasks.insert(task.id.clone());
+        }
     }
 
     /// The same claim on another node.
     #[must_use]
     pub fn at(mut self, view: &View, node: &str, now: i64) -> Self {
         self.left_on.remove(node);
+        self.abandoned_copies.remove(node);
         Self {
             node: node.to_owned(),
             hostname: hostname(view, node).to_owned(),
             since: now,
             restored: None,
             tentative: None,
+            vanished: None,
+            lost_on: None,
+            failed_starts: FailedStarts::default(),
             ..self
         }
     }
+}
+
+fn spec_version(task: &Task) -> u64 {
+    task.spec_version.map_or(0, |version| version.index)
 }
 
 fn name(source: &str, service: &str, slot: u64) -> String {

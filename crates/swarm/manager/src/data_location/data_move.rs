@@ -3,13 +3,14 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
-use skep_objects::swarmkit::Task;
+use skep_objects::swarmkit::{Task, node_status::State};
 use skep_objects::volume_moves::{Phase, Progress};
 use skep_store::View;
 use skep_store::records::{Json, NamedRecord, Record};
 
 use super::names::{Read, describe, hostname, is_path};
 use super::slot::DataSlot;
+use crate::volumes::replicated::state;
 
 /// After so many failures a move is reported as failed, and a requested one is given up.
 const MAX_ATTEMPTS: u32 = 3;
@@ -23,12 +24,16 @@ pub struct DataMove {
     pub to: String,
     /// All volumes and directories of the slots.
     pub sources: BTreeSet<String>,
+    /// Those of them that stay: host paths, and preferred volumes that other slots have too.
+    pub uncopied: BTreeSet<String>,
     /// Service ids and slot numbers.
     pub slots: BTreeSet<(String, u64)>,
     /// By `service move`, and not by a drain or a constraint.
     pub is_requested: bool,
     /// Only the tasks move, and use what the target has.
     pub skips_copy: bool,
+    /// A drain could not move the data, and has ended without it. The tasks wait for the copy or for the node.
+    pub stops_tasks: bool,
     pub phase: Phase,
     pub progress: Progress,
     /// The last change of the phase or report of the source, in seconds since 1970.
@@ -69,10 +74,16 @@ impl DataMove {
     /// Whether the task may run on its node despite a drain or a constraint, because its data has not left yet.
     #[must_use]
     pub fn keeps(view: &View, task: &Task) -> bool {
-        let has_move = |slot| !matches!(Self::of(view, &slot, &task.node_id), Ok(None));
-        Self::has_id_prefix(view, &prefix(&task.node_id), 1)
-            && view.node(&task.node_id).is_some()
-            && DataSlot::of_task(view, task).is_some_and(has_move)
+        let node = task.node_id.as_str();
+        let is_kept = |slot| match Self::of(view, &slot, node) {
+            Ok(moving) => moving.is_some_and(|moving| !moving.stops_tasks),
+            Err(_) => true,
+        };
+        Self::has_id_prefix(view, &prefix(node), 1)
+            && view
+                .node(node)
+                .is_some_and(|node| state(node) != State::Down)
+            && DataSlot::of_task(view, task).is_some_and(is_kept)
     }
 
     /// Those of its slots that still exist and have local data.
@@ -89,8 +100,10 @@ impl DataMove {
             || self.volumes().any(|it| slot.use_of(it).is_some())
     }
 
+    /// Those that are copied.
     pub fn volumes(&self) -> impl Iterator<Item = &String> {
-        self.sources.iter().filter(|it| !is_path(it))
+        let sources = self.sources.difference(&self.uncopied);
+        sources.filter(|source| !is_path(source))
     }
 
     /// Whether no task may start with the data.
@@ -105,12 +118,14 @@ impl DataMove {
         self.phase != Phase::Committed && (self.to.is_empty() || self.failures >= MAX_ATTEMPTS)
     }
 
-    /// `volume a, volume b`. Paths are named only if there is no volume, because they are not copied.
+    /// `volume a, volume b`. What is not copied is named only if there is nothing else.
     #[must_use]
     pub fn subject(&self) -> String {
-        let has_volumes = self.volumes().next().is_some();
-        let named = self.sources.iter().filter(|it| is_path(it) != has_volumes);
-        named.map(|it| describe(it)).collect::<Vec<_>>().join(", ")
+        let mut named = Vec::from_iter(self.volumes());
+        if named.is_empty() {
+            named.extend(&self.sources);
+        }
+        Vec::from_iter(named.into_iter().map(|source| describe(source))).join(", ")
     }
 
     /// What `service ps` shows.

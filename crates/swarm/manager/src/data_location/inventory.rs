@@ -5,10 +5,11 @@ use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 use skep_objects::capabilities::Capability;
+use skep_objects::local_data::storage::Storage;
 use skep_objects::swarmkit::Node;
 use skep_objects::volume_moves::Content;
-use skep_store::View;
 use skep_store::records::{Json, NamedRecord, Record};
+use skep_store::{Tx, TxError, View};
 
 use super::names::{Read, prefix};
 
@@ -18,6 +19,9 @@ pub struct NodeVolume {
     pub volume: String,
     pub node: String,
     pub content: Content,
+    /// A claim waits for it, because an earlier volume of this name has vanished from the node.
+    #[serde(default)]
+    pub is_awaited: bool,
 }
 
 /// The names of a node's volumes, once it has reported them.
@@ -27,7 +31,7 @@ pub struct Inventory {
     /// The source of a move connects to this.
     pub addr: SocketAddr,
     pub volumes: BTreeSet<String>,
-    /// It is from a backup of the swarm.
+    /// The node has been down since, or the managers have returned to an earlier state.
     pub is_outdated: bool,
 }
 
@@ -50,42 +54,68 @@ impl Record for NodeVolume {
 
 impl NamedRecord for NodeVolume {
     fn name(&self) -> String {
-        Self::prefix(&self.volume, self.content.is_remote) + &self.node
+        Self::prefix(&self.volume, self.content.storage()) + &self.node
     }
 }
 
 impl NodeVolume {
-    fn prefix(volume: &str, is_remote: bool) -> String {
-        match is_remote {
-            true => prefix("remote-volume", volume),
-            false => prefix("local-volume", volume),
+    /// What a node can report. The names of the records say which, so that no record has to be decoded for it.
+    const STORAGES: [Storage; 3] = [Storage::Other, Storage::HostPath, Storage::Volume];
+
+    fn prefix(volume: &str, storage: Storage) -> String {
+        match storage {
+            Storage::Volume => prefix("local-volume", volume),
+            Storage::HostPath => prefix("host-volume", volume),
+            Storage::Replicated | Storage::Other => prefix("remote-volume", volume),
         }
     }
 
-    /// The volumes of this name on the nodes' own disks.
+    /// The volumes of this name that are in the nodes' own directories, or at paths of their hosts.
     pub fn local(view: &View, volume: &str) -> Read<Vec<Self>> {
-        Self::with_id_prefix(view, &Self::prefix(volume, false))
+        let mut all = Self::with_id_prefix(view, &Self::prefix(volume, Storage::Volume))?;
+        all.extend(Self::with_id_prefix(
+            view,
+            &Self::prefix(volume, Storage::HostPath),
+        )?);
+        Ok(all)
     }
 
     pub(super) fn has_at_least(view: &View, volume: &str, copies: u64) -> bool {
         let copies = usize::try_from(copies).unwrap_or(usize::MAX);
-        Self::has_id_prefix(view, &Self::prefix(volume, false), copies)
+        let mut storages = [Storage::Volume, Storage::HostPath].into_iter();
+        storages.any(|storage| Self::has_id_prefix(view, &Self::prefix(volume, storage), copies))
     }
 
-    /// Whether the node has the volume on its own disk.
+    /// Whether the node has the volume in its own directory, or at a path of its host.
     #[must_use]
     pub fn is_on(view: &View, volume: &str, node: &str) -> bool {
-        Self::exists(view, &(Self::prefix(volume, false) + node))
+        Self::storage_on(view, volume, node).is_some_and(|storage| storage != Storage::Other)
     }
 
-    /// Whether any node has it from a plugin or a file server.
-    pub(super) fn is_remote(view: &View, volume: &str) -> bool {
-        Self::has_id_prefix(view, &Self::prefix(volume, true), 1)
+    pub(super) fn is_at_one_host_path(view: &View, volume: &str) -> bool {
+        !Self::has_id_prefix(view, &Self::prefix(volume, Storage::HostPath), 2)
+    }
+
+    /// None if the node lacks the volume.
+    #[must_use]
+    pub fn storage_on(view: &View, volume: &str, node: &str) -> Option<Storage> {
+        let mut storages = Self::STORAGES.into_iter();
+        storages.find(|storage| Self::exists(view, &(Self::prefix(volume, *storage) + node)))
+    }
+
+    /// That of an ordinary volume, unless any node has something else under this name.
+    pub(super) fn storage_anywhere(view: &View, volume: &str) -> Storage {
+        let mut storages = Self::STORAGES.into_iter();
+        let found =
+            storages.find(|storage| Self::has_id_prefix(view, &Self::prefix(volume, *storage), 1));
+        found.unwrap_or(Storage::Volume)
     }
 
     pub fn of(view: &View, volume: &str, node: &str) -> Read<Option<Self>> {
-        let get = |is_remote| Self::get(view, &(Self::prefix(volume, is_remote) + node));
-        Ok(get(false)?.or(get(true)?))
+        let Some(storage) = Self::storage_on(view, volume, node) else {
+            return Ok(None);
+        };
+        Self::get(view, &(Self::prefix(volume, storage) + node))
     }
 }
 
@@ -105,8 +135,17 @@ impl Inventory {
         Self::get(view, &format!("volume-inventory/{node}"))
     }
 
+    /// Makes tasks with data wait for the node's next report.
+    pub fn outdate(tx: &mut Tx, node: &str) -> Result<(), TxError> {
+        let Some(mut inventory) = Self::of(tx, node)? else {
+            return Ok(());
+        };
+        inventory.is_outdated = true;
+        inventory.put(tx)
+    }
+
     /// Whether the node is still to report its volumes.
-    pub(super) fn is_due(view: &View, node: &Node) -> Read<bool> {
+    pub fn is_due(view: &View, node: &Node) -> Read<bool> {
         Ok(node.supports(Capability::LocalData)
             && Self::of(view, &node.id)?.is_none_or(|it| it.is_outdated))
     }

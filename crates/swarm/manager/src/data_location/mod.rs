@@ -1,18 +1,22 @@
 //! Which node has the local volumes and directories of each slot.
 //!
-//! - [`slot`] says what counts as a slot's data.
-//! - [`claim`] stores its node, and [`inventory`] what the nodes have.
+//! - [`mounts`] gathers the facts about a slot's mounts, and [`slot`] has those that are local.
+//! - [`claim`] stores their node, and [`inventory`] what the nodes have.
 //! - [`search`] finds data that a slot has no claim on yet.
-//! - [`placement`] tells the scheduler where a task has to run.
+//! - [`placement`] tells the scheduler where a task has to run, and [`recording`] stores where it went.
 //! - [`data_move`] is the state of a move, which the orchestrator advances.
+//! - [`left_behind`] finds the data that a new spec no longer mounts.
 //!
-//! **Invariant.** The node of a claim changes only by a move, or together with a note of the data that is left behind.
+//! **Invariant.** The node of a claim on data changes only by a move, or together with a note of what is left behind.
 
 pub mod claim;
 pub mod data_move;
 pub mod inventory;
+pub mod left_behind;
+pub mod mounts;
 pub mod names;
 pub mod placement;
+pub mod recording;
 pub mod restore;
 pub mod search;
 pub mod slot;

@@ -25,12 +25,6 @@ pub fn is_path(source: &str) -> bool {
     source.starts_with('/')
 }
 
-/// Whether each node has its own by design, as with `data-{{.Node.Hostname}}`. Only such a source stays a template.
-#[must_use]
-pub fn is_per_node(source: &str) -> bool {
-    source.contains("{{")
-}
-
 /// `volume data` or `directory /srv/data`.
 #[must_use]
 pub fn describe(source: &str) -> String {
@@ -44,4 +38,14 @@ pub fn describe(source: &str) -> String {
 #[must_use]
 pub fn hostname<'a>(view: &'a View, node: &'a str) -> &'a str {
     view.node(node).map_or(node, |it| host(it))
+}
+
+/// What a command has to call the node: its host name, or its id if another node has that name too.
+#[must_use]
+pub fn argument_for<'a>(view: &'a View, node: &'a str) -> &'a str {
+    let name = hostname(view, node);
+    let is_ambiguous = view
+        .nodes()
+        .any(|other| other.id != node && host(other) == name);
+    if is_ambiguous { node } else { name }
 }

@@ -1,20 +1,24 @@
 //! Where a task has to run because of its local data.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use prost_types::Timestamp;
 use skep_objects::capabilities::Capability;
 use skep_objects::ids::new_id;
 use skep_objects::swarmkit::node_spec::Availability;
 use skep_objects::swarmkit::{Node, Task, node_status::State};
+use skep_objects::timestamp::unix_nanos;
 use skep_store::records::NamedRecord as _;
-use skep_store::{Tx, TxError, View};
+use skep_store::{StoreObject as _, Tx, TxError, View};
 
 use super::claim::Claim;
 use super::data_move::DataMove;
 use super::inventory::{Inventory, PathSearch};
-use super::names::{Read, describe, is_path};
+use super::mounts::DataUse;
+use super::names::{Read, describe, hostname, is_path};
 use super::search::{Found, find};
-use super::slot::{DataSlot, DataUse, lost_after};
+use super::slot::{DataSlot, lost_after, own_lost_after};
 use crate::clock::Moment;
 use crate::volumes::replicated::state;
 
@@ -24,8 +28,12 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Decision {
     Anywhere,
+    /// The slot has no claim yet. This node, if the task can run there and none has been rejected there.
+    Try(String),
     /// This node, if the task can run there.
     Prefer(String),
+    /// Another node than this one, if there is any.
+    Avoid(String),
     Require(Required),
     /// Until a node or a record changes, or at most for this time.
     Wait(String, Duration),
@@ -36,8 +44,10 @@ pub enum Decision {
 pub struct Required {
     pub node: String,
     pub source: String,
-    /// The status of a move off the node. Until that ends, the task may run there despite a drain or its constraints.
+    /// The status of a move off the node.
     pub moving: Option<String>,
+    /// Until that move ends, the task may run there despite a drain or its constraints.
+    pub is_kept: bool,
 }
 
 /// Also stores the claims on data that it finds. `is_allowed` says whether a node meets the task's constraints.
@@ -48,14 +58,8 @@ pub fn decide(
     is_allowed: &dyn Fn(&Node) -> bool,
     now: Moment,
 ) -> Result<Decision, TxError> {
-    let created = task.meta.as_ref().and_then(|it| it.created_at);
-    let age = now.since(&created.unwrap_or_default());
-    let mut is_incomplete = false;
-    for data in &slot.uses {
-        is_incomplete |= awaits_reports(tx, slot, data)?;
-    }
-    if is_incomplete && age < REPORT_TIMEOUT {
-        return Ok(Decision::Wait(String::new(), REPORT_TIMEOUT - age));
+    if let Some(wait) = wait_for_reports(tx, slot, task, now)? {
+        return Ok(wait);
     }
     let (mut claims, mut hint) = (Vec::new(), None);
     for data in &slot.uses {
@@ -71,48 +75,172 @@ pub fn decide(
     }
     let first = claims
         .iter()
-        .min_by_key(|(is_new, data, _)| (!data.is_required, *is_new));
+        .min_by_key(|(is_new, data, _)| (!data.is_data(), *is_new));
     let Some((_, data, claim)) = first else {
-        return Ok(hint.map_or(Decision::Anywhere, Decision::Prefer));
+        return Ok(hint.map_or(Decision::Anywhere, Decision::Try));
     };
-    let is_one_off = task.service_id != slot.service.id;
-    let node = tx.node(&claim.node);
-    let moving = DataMove::of(tx, slot, &claim.node)?;
-    if let Some(moving) = moving.as_ref().filter(|it| it.blocks_tasks()) {
-        return Ok(Decision::Wait(moving.status(tx), Duration::MAX));
-    }
-    Ok(match node.map(|it| state(it)) {
-        Some(State::Ready) if data.is_required || is_one_off || moving.is_some() => {
-            Decision::Require(Required {
-                node: claim.node.clone(),
-                source: claim.source.clone(),
-                moving: moving.map(|it| it.status(tx)),
-            })
-        }
-        Some(State::Ready) => Decision::Prefer(claim.node.clone()),
-        // It will be ready or down in a moment.
-        Some(State::Unknown | State::Disconnected) => Decision::Wait(String::new(), Duration::MAX),
-        Some(State::Down) | None => {
-            let must_wait = moving.is_some() || is_one_off && data.is_created;
-            without_node(tx, slot, data, claim, must_wait, now)?
-        }
-    })
+    Ok(by_claim(tx, slot, task, (data, claim), now)?)
 }
 
-/// Whether a node that may have the data has yet to say so. Begins the search for a path.
-fn awaits_reports(tx: &mut Tx, slot: &DataSlot, data: &DataUse) -> Result<bool, TxError> {
-    let is_up = |node: &&std::sync::Arc<Node>| state(node) != State::Down;
-    let claim = slot.claim(tx, &data.source)?;
-    let own = claim.and_then(|it| tx.node(&it.node).filter(is_up).cloned());
-    if !is_path(&data.source) {
-        let all = tx.nodes().take_while(|_| own.is_none() && data.is_required);
-        for node in own.iter().chain(all.filter(is_up)) {
-            if Inventory::is_due(tx, node)? {
-                return Ok(true);
+fn by_claim(
+    view: &View,
+    slot: &DataSlot,
+    task: &Task,
+    (data, claim): (&DataUse, &Claim),
+    now: Moment,
+) -> Read<Decision> {
+    let is_one_off = task.service_id != slot.service.id;
+    let moving = DataMove::of(view, slot, &claim.node)?;
+    if let Some(moving) = moving.as_ref().filter(|moving| moving.blocks_tasks()) {
+        return Ok(Decision::Wait(moving.status(view), Duration::MAX));
+    }
+    let is_kept = moving.as_ref().is_some_and(|moving| !moving.stops_tasks);
+    let node = view.node(&claim.node).filter(|_| claim.vanished.is_none());
+    match node.map(|node| state(node)) {
+        Some(State::Ready) if data.is_data() || is_one_off || is_kept => {
+            Ok(Decision::Require(Required {
+                node: claim.node.clone(),
+                source: claim.source.clone(),
+                moving: moving.map(|moving| moving.status(view)),
+                is_kept,
+            }))
+        }
+        Some(State::Ready) => by_preference(view, slot, task, data, claim),
+        // It will be ready or down in a moment.
+        Some(State::Unknown | State::Disconnected) => {
+            Ok(Decision::Wait(String::new(), Duration::MAX))
+        }
+        Some(State::Down) | None => {
+            let wait = if is_one_off && data.is_created {
+                Duration::MAX
+            } else {
+                time_left(view, slot, (data, claim), moving.is_some(), now)?
+            };
+            without_data(view, slot, (data, claim), wait)
+        }
+    }
+}
+
+/// For a slot whose mounts are all preferred, and whose node is ready.
+fn by_preference(
+    view: &View,
+    slot: &DataSlot,
+    task: &Task,
+    data: &DataUse,
+    claim: &Claim,
+) -> Read<Decision> {
+    if claim.has_failed_too_often(task) {
+        return Ok(Decision::Avoid(claim.node.clone()));
+    }
+    // If the other nodes reject the task, it has to run beside its sibling.
+    let was_turned_back =
+        || last_placed(slot.tasks(view)).is_some_and(|last| last.node_id != *claim.node);
+    if slot.has_sibling_on(view, &claim.node) && !was_turned_back() {
+        return Ok(Decision::Anywhere);
+    }
+    let node = node_of_writer(view, slot, data, claim)?;
+    Ok(node.map_or_else(|| Decision::Prefer(claim.node.clone()), Decision::Try))
+}
+
+/// Where a reader that has had to leave its writer finds the data again.
+fn node_of_writer(
+    view: &View,
+    slot: &DataSlot,
+    data: &DataUse,
+    own: &Claim,
+) -> Read<Option<String>> {
+    if data.is_written || slot.number > 1 {
+        return Ok(None);
+    }
+    let mut writers = Claim::on(view, &data.source)?;
+    writers.retain(|claim| claim.is_data && DataSlot::of_claim(view, claim).is_some());
+    if writers.iter().any(|claim| claim.node == own.node) {
+        return Ok(None);
+    }
+    Ok(writers.pop().map(|claim| claim.node))
+}
+
+/// The task that was created last among those that got a node.
+pub fn last_placed<'a>(tasks: impl Iterator<Item = &'a Arc<Task>>) -> Option<&'a Arc<Task>> {
+    let placed = tasks.filter(|task| !task.node_id.is_empty());
+    placed.max_by_key(|task| task.created_at().as_ref().map(unix_nanos))
+}
+
+/// A node that has never reported is waited for briefly. One whose report is outdated counts as down.
+fn wait_for_reports(
+    tx: &mut Tx,
+    slot: &DataSlot,
+    task: &Task,
+    now: Moment,
+) -> Result<Option<Decision>, TxError> {
+    let age = now.since(&task.created_at().unwrap_or_default());
+    let mut is_incomplete = false;
+    for data in &slot.uses {
+        if is_path(&data.source) {
+            is_incomplete |= awaits_search(tx, slot, data)?;
+            continue;
+        }
+        if !data.is_data() {
+            continue;
+        }
+        for node in silent_nodes(tx, slot, data)? {
+            is_incomplete = true;
+            let silence = now.since(&updated_at(node).unwrap_or_default());
+            let left = time_after(lost_after(tx, &slot.service, true), silence.min(age));
+            if !left.is_zero() && Inventory::of(tx, &node.id)?.is_some() {
+                let why = format!(
+                    "waiting for {} to report its volumes",
+                    hostname(tx, &node.id)
+                );
+                return Ok(Some(Decision::Wait(why, left)));
             }
         }
-        return Ok(false);
     }
+    let left = REPORT_TIMEOUT.saturating_sub(age);
+    Ok((is_incomplete && !left.is_zero()).then(|| Decision::Wait(String::new(), left)))
+}
+
+/// The nodes that are up, may have the volume, and have yet to say so.
+fn silent_nodes<'a>(view: &'a View, slot: &DataSlot, data: &DataUse) -> Read<Vec<&'a Arc<Node>>> {
+    let own = own_node(view, slot, data)?;
+    let others = view.nodes().take_while(|_| own.is_none());
+    let mut silent = Vec::new();
+    for node in own.into_iter().chain(others.filter(is_up)) {
+        if Inventory::is_due(view, node)? {
+            silent.push(node);
+        }
+    }
+    Ok(silent)
+}
+
+/// The node of the slot's claim, if that is up and has the source.
+fn own_node<'a>(view: &'a View, slot: &DataSlot, data: &DataUse) -> Read<Option<&'a Arc<Node>>> {
+    let claim = slot.claim(view, &data.source)?;
+    let present = claim.filter(|claim| claim.vanished.is_none());
+    Ok(present
+        .and_then(|claim| view.node(&claim.node))
+        .filter(is_up))
+}
+
+fn is_up(node: &&Arc<Node>) -> bool {
+    state(node) != State::Down
+}
+
+fn updated_at(node: &Node) -> Option<Timestamp> {
+    node.meta.as_ref()?.updated_at
+}
+
+/// `never` stays `never`.
+fn time_after(limit: Duration, waited: Duration) -> Duration {
+    if limit == Duration::MAX {
+        return limit;
+    }
+    limit.saturating_sub(waited)
+}
+
+/// Whether a node that may have the path has yet to say so. Begins the search for it.
+fn awaits_search(tx: &mut Tx, slot: &DataSlot, data: &DataUse) -> Result<bool, TxError> {
+    let own = own_node(tx, slot, data)?;
     let is_replacement = own.is_some() && slot.tasks(tx).any(|it| !it.node_id.is_empty());
     if !data.is_created || is_replacement {
         return Ok(false);
@@ -143,55 +271,87 @@ fn awaits_reports(tx: &mut Tx, slot: &DataSlot, data: &DataUse) -> Result<bool, 
         .any(|it| tx.node(it).filter(is_up).is_some()))
 }
 
-/// The data's node is down or was removed.
-fn without_node(
+/// How much longer a task waits for data that has vanished, or whose node is down or was removed.
+fn time_left(
     view: &View,
     slot: &DataSlot,
-    data: &DataUse,
-    claim: &Claim,
-    must_wait: bool,
+    (data, claim): (&DataUse, &Claim),
+    is_moving: bool,
     now: Moment,
-) -> Read<Decision> {
-    let mut limit = lost_after(view, &slot.service, data.is_created);
-    let sharers = data.is_shared.then(|| Claim::on(view, &data.source));
-    let mut moved_on = None;
-    for other in sharers.transpose()?.into_iter().flatten() {
-        match DataSlot::of_claim(view, &other) {
-            Some(user) if other.node == claim.node => {
-                limit = limit.max(lost_after(view, &user.service, true))
-            }
-            Some(_) => moved_on = Some(other.node),
-            None => {}
+) -> Read<Duration> {
+    let is_moving = is_moving && data.is_data();
+    let mut limit = if is_moving {
+        own_lost_after(&slot.service).unwrap_or(Duration::MAX)
+    } else {
+        lost_after(view, &slot.service, data.is_data())
+    };
+    for (sharer, other) in sharers(view, data)? {
+        if other.node == claim.node {
+            limit = limit.max(lost_after(view, &sharer.service, true));
         }
     }
-    let node = view.node(&claim.node);
-    let is_drained = |it: &Node| {
-        it.spec
-            .as_ref()
-            .is_some_and(|it| it.availability() == Availability::Drain)
+    let is_drained = |node: &Node| {
+        let spec = node.spec.as_ref();
+        spec.is_some_and(|spec| spec.availability() == Availability::Drain)
     };
-    let since = match node {
-        Some(node) if is_drained(node) => None,
-        Some(node) => node.meta.as_ref().and_then(|it| it.updated_at),
-        None => claim
-            .restored
-            .map(|seconds| prost_types::Timestamp { seconds, nanos: 0 }),
+    let stamp = |seconds| Timestamp { seconds, nanos: 0 };
+    let since = match (claim.vanished, view.node(&claim.node)) {
+        (Some(vanished), Some(_)) => Some(stamp(vanished)),
+        // Draining a node that is down gives its data up.
+        (None, Some(node)) if is_drained(node) && !is_moving => None,
+        (None, Some(node)) => updated_at(node),
+        (_, None) => claim.restored.map(stamp),
     };
-    let left = match must_wait || limit == Duration::MAX {
-        true => Duration::MAX,
-        false => since.map_or(Duration::ZERO, |it| limit.saturating_sub(now.since(&it))),
-    };
-    if left.is_zero() {
-        return Ok(moved_on.map_or(Decision::Anywhere, Decision::Prefer));
+    let waited = since.map_or(Duration::MAX, |since| now.since(&since));
+    Ok(time_after(limit, waited))
+}
+
+/// The slots that have to run on one node because of this source.
+fn sharers(view: &View, data: &DataUse) -> Read<Vec<(DataSlot, Claim)>> {
+    if !data.is_shared {
+        return Ok(Vec::new());
     }
-    let (host, data, name) = (&claim.hostname, describe(&data.source), slot.name());
-    let state = if node.is_some() {
-        "is down"
-    } else {
-        "was removed"
+    let claims = Claim::on(view, &data.source)?.into_iter();
+    Ok(claims
+        .filter_map(|claim| Some((DataSlot::of_claim(view, &claim)?, claim)))
+        .collect())
+}
+
+fn without_data(
+    view: &View,
+    slot: &DataSlot,
+    (data, claim): (&DataUse, &Claim),
+    wait: Duration,
+) -> Read<Decision> {
+    if wait.is_zero() {
+        let mut nodes = sharers(view, data)?
+            .into_iter()
+            .map(|(_, other)| other.node);
+        let moved_on = nodes.rfind(|node| *node != claim.node);
+        return Ok(moved_on.map_or(Decision::Anywhere, Decision::Try));
+    }
+    let host = &claim.hostname;
+    let is_volume = !data.is_host_path;
+    let data = describe(&data.source);
+    let cause = match (view.node(&claim.node), claim.vanished) {
+        (None, _) => format!("{host}, which has {data} and was removed"),
+        (Some(_), Some(_)) => format!("{data}, which has vanished from {host}"),
+        (Some(_), None) => format!("{host}, which has {data} and is down"),
     };
-    let why = format!(
-        "waiting for {host}, which has {data} and {state}. To start without that data: skep service move --no-copy {name} NODE"
-    );
-    Ok(Decision::Wait(why, left))
+    let mut why = format!("waiting for {cause}. {}", way_out(slot));
+    let is_gone = claim.vanished.is_some() || view.node(&claim.node).is_none();
+    if is_gone && is_volume {
+        why = format!(
+            "{why}. If it has a backup: skep volume restore {}",
+            claim.source
+        );
+    }
+    Ok(Decision::Wait(why, wait))
+}
+
+/// How an operator ends the wait for a slot's data.
+#[must_use]
+pub fn way_out(slot: &DataSlot) -> String {
+    let name = slot.name();
+    format!("To start without that data: skep service move --no-copy {name} NODE")
 }

@@ -1,9 +1,10 @@
-//! Adapts the records in a backup of the swarm, since which data may have moved.
+//! Adapts records that may be older than what the nodes have: those of a backup, or of a manager that was cut off.
 
 use std::collections::BTreeSet;
 
 use skep_objects::swarmkit::StoreSnapshot;
-use skep_store::records::Record as _;
+use skep_store::records::{NamedRecord as _, Record as _};
+use skep_store::{Tx, TxError};
 
 use super::claim::Claim;
 use super::data_move::DataMove;
@@ -20,6 +21,37 @@ pub fn adapt(snapshot: &mut StoreSnapshot, now: i64) {
     });
     Claim::retain_in(snapshot, |it| {
         it.restored = (!nodes.contains(&it.node)).then_some(now);
+        it.abandoned_copies.clear();
         true
     });
+}
+
+/// The same for the store of a forced new swarm. Each call changes at most `limit` records of each kind, and returns
+/// whether none was left.
+pub fn adapt_stored(tx: &mut Tx, limit: usize) -> Result<bool, TxError> {
+    let moves = Vec::from_iter(DataMove::all(tx).flatten().take(limit));
+    let searches = Vec::from_iter(PathSearch::all(tx).flatten().take(limit));
+    let current = Inventory::all(tx)
+        .flatten()
+        .filter(|inventory| !inventory.is_outdated);
+    let nodes = Vec::from_iter(current.map(|inventory| inventory.node).take(limit));
+    let marked = Claim::all(tx)
+        .flatten()
+        .filter(|claim| !claim.abandoned_copies.is_empty());
+    let claims = Vec::from_iter(marked.take(limit));
+    let is_done = moves.is_empty() && searches.is_empty() && nodes.is_empty() && claims.is_empty();
+    for moving in moves {
+        moving.remove(tx)?;
+    }
+    for search in searches {
+        search.remove(tx)?;
+    }
+    for node in nodes {
+        Inventory::outdate(tx, &node)?;
+    }
+    for mut claim in claims {
+        claim.abandoned_copies.clear();
+        claim.put(tx)?;
+    }
+    Ok(is_done)
 }

@@ -1,46 +1,31 @@
-//! What counts as the local data of a slot, and how strictly it binds the slot's tasks.
+//! A slot with local mounts, and how long its tasks wait for a node.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use skep_lease::DRIVER;
-use skep_lease::replica_set::{asks_for_replication, mounts};
-use skep_objects::local_data::{NEVER, is_data_path, parse_sources};
-use skep_objects::swarmkit::service_spec::Mode;
-use skep_objects::swarmkit::{Mount, NodeDescription, Service, Task, TaskSpec, TaskState, mount};
-use skep_objects::{DATA_LABEL, LOST_AFTER_LABEL, ONE_OFF_LABEL, go_duration};
+use skep_lease::replica_set::mounts;
+use skep_objects::labels::data::parse_lost_after;
+use skep_objects::local_data::kind;
+use skep_objects::swarmkit::{Service, Task, TaskSpec, TaskState};
+use skep_objects::{LOST_AFTER_LABEL, ONE_OFF_LABEL};
 use skep_store::{StoreObject as _, View};
-use skep_template::task::TaskContext;
 
 use super::claim::Claim;
-use super::inventory::NodeVolume;
-use super::names::{Read, is_path, is_per_node};
+use super::mounts::{DataUse, SlotMounts, expand, task_slot};
+use super::names::Read;
 use crate::named::{labels, labels_of_swarm};
 use crate::transitions::is_live;
-use crate::volumes::replicated::named;
 
 /// How long a task waits by default for a node that is down, if it should not start elsewhere.
 const REBOOT_WAIT: Duration = Duration::from_secs(5 * 60);
 
-/// One volume or directory of a slot.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct DataUse {
-    pub source: String,
-    /// Otherwise its node is only preferred: it may be shared storage, or other replicas have the same volume.
-    pub is_required: bool,
-    /// `skep.data` lists it, so all of its users run on one node.
-    pub is_shared: bool,
-    /// A node that lacks it creates it empty, and does not reject the task.
-    pub is_created: bool,
-}
-
-/// A slot that has local data.
+/// A slot that has data or a preferred mount.
 #[derive(Debug, Clone)]
 pub struct DataSlot {
     pub service: Arc<Service>,
     /// From 1, also for jobs.
     pub number: u64,
-    /// The required ones first. Never empty.
+    /// The strongest kind first. Never empty.
     pub uses: Vec<DataUse>,
 }
 
@@ -80,61 +65,33 @@ impl DataSlot {
         number: u64,
         spec: Option<&TaskSpec>,
     ) -> Option<Self> {
-        let label = |name| labels(service)?.get(name);
-        let replicas = replicas(service)?;
-        let wait = label(LOST_AFTER_LABEL).and_then(|it| parse_lost_after(it));
-        if wait == Some(Duration::ZERO) || label(ONE_OFF_LABEL).is_some() {
+        if labels(service).is_some_and(|labels| labels.contains_key(ONE_OFF_LABEL)) {
             return None;
         }
-        let shared = label(DATA_LABEL).and_then(|it| parse_sources(it).ok());
-        let shared = shared.into_iter().flatten().map(|source| DataUse {
-            source,
-            is_required: true,
-            is_shared: true,
-            is_created: true,
-        });
-        let mounted = mounts(spec).iter().filter_map(|mount| {
-            let template = source_of(mount)?;
-            let source = expand(service, number, template)?;
-            let is_only_user = replicas <= 1 || template.contains(".Task.Slot");
-            let is_movable = !is_path(&source) && !is_per_node(&source);
-            let bind = mount.bind_options.as_ref();
-            Some(DataUse {
-                is_required: is_movable && (is_only_user || wait == Some(Duration::MAX)),
-                is_shared: false,
-                is_created: !is_path(&source) || bind.is_some_and(|it| it.createmountpoint),
-                source,
-            })
-        });
-        let mut slot = Self {
+        let uses = SlotMounts::new(view, service, number, spec).local_uses();
+        (!uses.is_empty()).then(|| Self {
             service: Arc::clone(service),
             number,
-            uses: Vec::new(),
-        };
-        for data in shared.chain(mounted) {
-            if slot.use_of(&data.source).is_none() && slot.is_local(view, &data.source) {
-                slot.uses.push(data);
-            }
-        }
-        // A task follows its replicated volumes.
-        let follows = mounts(spec)
-            .iter()
-            .any(|it| named(view, &it.source).is_some());
-        for data in &mut slot.uses {
-            data.is_required &= !follows;
-        }
-        slot.uses.sort_by_key(|it| !it.is_required);
-        (!slot.uses.is_empty()).then_some(slot)
+            uses,
+        })
     }
 
-    /// A mount without options may name a replicated volume, or one that the nodes have created for a file server.
-    fn is_local(&self, view: &View, source: &str) -> bool {
-        let is_on_disk = |claim: Claim| NodeVolume::is_on(view, source, &claim.node);
-        let has_own = || {
-            self.claim(view, source)
-                .map_or(true, |it| it.is_some_and(is_on_disk))
-        };
-        named(view, source).is_none() && (!NodeVolume::is_remote(view, source) || has_own())
+    /// Otherwise all of its local mounts are preferred.
+    #[must_use]
+    pub fn has_data(&self) -> bool {
+        self.uses.iter().any(DataUse::is_data)
+    }
+
+    /// Whether its claim on this is to count as data from now on. Scaling down does not make data of the surplus slots' volumes.
+    pub(super) fn keeps_as_data(&self, data: &DataUse) -> bool {
+        data.is_data() && Some(self.number) <= replicas(&self.service)
+    }
+
+    /// Whether a task of another slot of the service is on the node.
+    pub(super) fn has_sibling_on(&self, view: &View, node: &str) -> bool {
+        view.tasks_by_node(node).any(|task| {
+            task.service_id == self.service.id && number_of(task) != self.number && is_live(task)
+        })
     }
 
     /// The slot that has this claim, unless its service is gone, has fewer replicas or no longer mounts the data.
@@ -188,7 +145,7 @@ impl DataSlot {
     /// A mount's source as this slot's own tasks get it.
     #[must_use]
     pub fn expand(&self, source: &str) -> String {
-        expand(&self.service, self.number, source).unwrap_or_else(|| source.to_owned())
+        expand(&self.service, self.number, source)
     }
 
     /// The slots of a service that have local data.
@@ -210,14 +167,14 @@ impl DataSlot {
 #[must_use]
 pub fn single_writer_source(view: &View, service: &Service) -> Option<String> {
     let is_single = replicas(service)? <= 1;
-    let all = mounts(service.spec.as_ref()?.task.as_deref()).iter();
-    let written = all.filter(|it| !it.readonly).filter_map(source_of);
-    let mut own = written.filter(|it| is_single || it.contains(".Task.Slot"));
-    own.find_map(|template| {
-        let slot = DataSlot::of_service(view, &Arc::new(service.clone()), 1)?;
-        slot.use_of(&slot.expand(template))
-            .map(|_| template.to_owned())
-    })
+    let spec = service.spec.as_ref()?.task.as_deref();
+    let slot = SlotMounts::new(view, service, 1, spec);
+    let mut written = mounts(spec).iter().filter(|mount| !mount.readonly);
+    let found = written.find(|mount| {
+        let is_own = is_single || mount.source.contains(".Task.Slot");
+        is_own && slot.use_of(mount).kind != kind::MountKind::NotLocal
+    });
+    found.map(|mount| mount.source.clone())
 }
 
 /// The slots of jobs count from 0.
@@ -226,76 +183,26 @@ pub fn number_of(task: &Task) -> u64 {
     task.slot + u64::from(task.job_iteration.is_some())
 }
 
-fn task_slot(service: &Service, number: u64) -> u64 {
-    number.saturating_sub(u64::from(service.job_status.is_some()))
-}
-
-/// None for global services, whose tasks never change their node.
 fn replicas(service: &Service) -> Option<u64> {
-    match &service.spec.as_ref()?.mode {
-        Some(Mode::Replicated(it)) => Some(it.replicas),
-        Some(Mode::ReplicatedJob(it)) => Some(it.total_completions),
-        Some(Mode::Global(_) | Mode::GlobalJob(_)) => None,
-        None => Some(1),
-    }
+    kind::replicas(service.spec.as_ref()?)
 }
 
-/// The volume or directory on the node's own disk that a mount names.
-fn source_of(mount: &Mount) -> Option<&str> {
-    let writable = |path| Some(path).filter(|it: &&str| !mount.readonly && is_data_path(it));
-    let options = mount.volume_options.as_ref();
-    let driver = options.and_then(|it| it.driver_config.as_ref());
-    match (mount.r#type(), driver) {
-        (mount::Type::Bind, _) => writable(&mount.source),
-        (mount::Type::Volume, _) if mount.source.is_empty() => None,
-        (mount::Type::Volume, None) => Some(&mount.source),
-        (mount::Type::Volume, Some(driver)) => match (&*driver.name, driver.options.get("o")) {
-            (DRIVER, _) => (!asks_for_replication(driver)).then_some(&mount.source),
-            ("" | "local", _) if driver.options.is_empty() => Some(&mount.source),
-            ("" | "local", Some(flags)) if flags.split(',').any(|it| it == "bind") => {
-                writable(driver.options.get("device")?)
-            }
-            _ => None,
-        },
-        _ => None,
-    }
-}
-
-/// None if each task gets another name. A name that depends on the node stays a template.
-fn expand(service: &Service, number: u64, source: &str) -> Option<String> {
-    if source.contains(".Task.ID") || source.contains(".Task.Name") {
-        return None;
-    }
-    if !source.contains("{{") || source.contains(".Node") {
-        return Some(source.to_owned());
-    }
-    let task = Task {
-        service_id: service.id.as_str().into(),
-        service_annotations: service.spec.as_ref()?.annotations.clone().map(Into::into),
-        slot: task_slot(service, number),
-        // Slot 0 expands to it.
-        node_id: "{{.Node.ID}}".into(),
-        ..Task::default()
-    };
-    let context = TaskContext {
-        task: &task,
-        node: &NodeDescription::default(),
-        payload: None,
-    };
-    context.expand(source).ok()
-}
-
-pub fn parse_lost_after(value: &str) -> Option<Duration> {
-    go_duration::parse_length(value).or((value == NEVER).then_some(Duration::MAX))
+/// The time in the service's own label `skep.lost-after`.
+#[must_use]
+pub fn own_lost_after(service: &Service) -> Option<Duration> {
+    parse_lost_after(labels(service)?.get(LOST_AFTER_LABEL)?)
 }
 
 /// How long a task waits for a node that is down. The service's label decides. The swarm's does not shorten the time of
 /// a task that `awaits_reboot`.
 #[must_use]
 pub fn lost_after(view: &View, service: &Service, awaits_reboot: bool) -> Duration {
-    let of_swarm = view.the_cluster().and_then(|it| labels_of_swarm(it));
-    let [own, of_swarm] =
-        [labels(service), of_swarm].map(|it| parse_lost_after(it?.get(LOST_AFTER_LABEL)?));
+    let swarm_labels = view
+        .the_cluster()
+        .and_then(|cluster| labels_of_swarm(cluster));
+    let of_swarm = swarm_labels.and_then(|labels| parse_lost_after(labels.get(LOST_AFTER_LABEL)?));
     let least = awaits_reboot.then_some(REBOOT_WAIT);
-    own.or(of_swarm.max(least)).unwrap_or_default()
+    own_lost_after(service)
+        .or(of_swarm.max(least))
+        .unwrap_or_default()
 }

@@ -1,5 +1,6 @@
 //! The parts of the control plane that run only on the leader. They start and stop together.
 
+pub mod forced;
 pub mod keys;
 pub mod roles;
 pub mod seed;

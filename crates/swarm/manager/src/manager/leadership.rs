@@ -2,7 +2,10 @@
 //! it is deposed.
 
 use std::{
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     time::{Duration, Instant},
 };
 
@@ -22,6 +25,7 @@ use crate::{
     dispatcher::{hosts::NetworkHosts, known_hosts::KnownHosts},
     leader::{
         Leader, LeaderParts, MembershipControl,
+        forced::distrust_state,
         seed::{Founder, NewCluster, seed},
     },
     raft::Quorum,
@@ -54,6 +58,8 @@ pub struct Leadership {
     pub identity: NodeIdentity,
     pub availability: Availability,
     pub new_cluster: Option<NewCluster>,
+    /// `--force-new-cluster` has made a swarm of this manager's state, and the nodes are yet to be asked what it lacks.
+    pub is_forced: AtomicBool,
     pub parts: LeaderParts,
     pub control: ControlServer,
     pub plugins: Plugins,
@@ -161,9 +167,15 @@ impl Leadership {
             }
         }
         loop {
-            let seeded = self
-                .store
-                .update(|tx| seed(tx, &founder, self.new_cluster.as_ref()));
+            let seeded = async {
+                if self.is_forced.load(Ordering::Relaxed) {
+                    distrust_state(&self.store, self.identity.node_id()).await?;
+                    self.is_forced.store(false, Ordering::Relaxed);
+                }
+                self.store
+                    .update(|tx| seed(tx, &founder, self.new_cluster.as_ref()))
+                    .await
+            };
             let error = tokio::select! {
                 () = deposed.cancelled() => return false,
                 seeded = seeded => match seeded {

@@ -129,6 +129,7 @@ impl Manager {
             identity: config.identity,
             availability: config.availability,
             new_cluster: config.new_cluster,
+            is_forced: config.force_new_cluster.into(),
             parts,
             control: control.clone(),
             plugins: config.plugins,

@@ -6,11 +6,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use skep_objects::PORTS_LABEL;
 use skep_objects::swarmkit::node_spec::Availability;
 use skep_objects::swarmkit::port_config::PublishMode;
 use skep_objects::swarmkit::task_status::RuntimeStatus;
 use skep_objects::swarmkit::{Mount, Node, Service, Task, TaskState, mount};
-use skep_objects::{LOST_AFTER_LABEL, PORTS_LABEL};
 use skep_store::View;
 
 use super::room::has_room;
@@ -18,8 +18,8 @@ use super::scheduled::is_scheduled;
 use super::service::{self, Mode};
 use super::{restart, slot, update};
 use crate::clock::Moment;
-use crate::data_location::slot::{DataSlot, lost_after, parse_lost_after};
-use crate::named::labels;
+use crate::data_location::mounts::DataUse;
+use crate::data_location::slot::{DataSlot, lost_after, own_lost_after};
 use crate::scheduler::{cluster_mounts, requirements};
 
 /// How long a node may be down and only have stalled. dockerd marks a node as down after about this time.
@@ -55,10 +55,9 @@ pub fn stay(service: &Service, task: &Task, view: &View, now: Moment) -> Option<
         return (waited < limit && !task.has_stopped()).then(|| Stay::For(limit - waited));
     }
     let data = DataSlot::of_task(view, task);
-    let would_start_empty = data.is_some_and(|it| it.uses.iter().any(|it| it.is_created));
-    let mut limit = lost_after(view, service, would_start_empty || is_scheduled(task, view));
-    let own_limit = labels(service).and_then(|it| parse_lost_after(it.get(LOST_AFTER_LABEL)?));
-    if own_limit.is_none() && !can_run_twice(service, task, view) {
+    let has_data = data.is_some_and(|slot| slot.has_data());
+    let mut limit = lost_after(view, service, has_data || is_scheduled(task, view));
+    if own_lost_after(service).is_none() && !can_run_twice(service, task, view) {
         limit = limit.max(STALL_TOLERANCE);
     }
     let left = limit.saturating_sub(waited).min(MAX_STAY);
@@ -104,6 +103,7 @@ pub fn can_run_twice(service: &Service, task: &Task, view: &View) -> bool {
         .status
         .as_ref()
         .and_then(|it| it.runtime_status.as_ref());
+    let is_only_read = |data: &DataUse| !data.is_written && !data.is_data();
     matches!(mode, Mode::Replicated { .. })
         && !update::is_in_progress(service)
         && !service::is_dirty(view, service, task)
@@ -111,7 +111,7 @@ pub fn can_run_twice(service: &Service, task: &Task, view: &View) -> bool {
         && !writes_volume
         && !matches!(reported, Some(RuntimeStatus::Container(it)) if it.writes_volume)
         && cluster_mounts(task, view).is_empty()
-        && DataSlot::of_task(view, task).is_none()
+        && DataSlot::of_task(view, task).is_none_or(|slot| slot.uses.iter().all(is_only_read))
         && restart::is_due(task, &slot::slot_of(view, task, mode), mode)
 }
 

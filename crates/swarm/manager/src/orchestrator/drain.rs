@@ -51,7 +51,7 @@ fn is_movable(service: &Service, task: &Task, view: &View) -> bool {
         && !service::is_dirty(view, service, task)
         // The second task could not have these volumes.
         && cluster_mounts(task, view).is_empty()
-        && !DataSlot::of_task(view, task).is_some_and(|it| it.uses[0].is_required)
+        && !DataSlot::of_task(view, task).is_some_and(|slot| slot.has_data())
         && !DataMove::keeps(view, task)
 }
 

@@ -9,7 +9,7 @@ use super::Scheduler;
 use super::filter::Requirements;
 use super::nodes::NodeIndex;
 use crate::data_location::names::is_path;
-use crate::data_location::search::note_assignment;
+use crate::data_location::recording::note_assignment;
 use crate::data_location::slot::DataSlot;
 use crate::pass::Pass;
 use crate::transitions::{self, Owner};
@@ -55,7 +55,7 @@ pub(super) fn note_data(task: &Task, pass: &mut Pass<'_>) -> Result<(), TxError>
     };
     for (data, claim) in slot.claims(pass.tx)? {
         if data.is_created
-            && !data.is_required
+            && !data.is_data()
             && task.node_id != *claim.node
             && is_path(&data.source)
         {

@@ -11,7 +11,6 @@ use skep_objects::project_files::NOT_COPIED;
 use skep_objects::project_snapshot::ProjectSnapshot;
 use skep_objects::swarmkit::node_spec::Availability;
 use skep_objects::swarmkit::{Node, Task, TaskState};
-use skep_objects::timestamp::unix_nanos;
 use skep_store::records::Record as _;
 use skep_store::{Event, Object, TxError, View};
 use skep_template::task::service_name;
@@ -20,13 +19,13 @@ use super::assign::ASSIGNED;
 use super::filter::{Refusal, Refusals, Requirements};
 use super::groups::with_problem;
 use super::nodes::{NodeIndex, NodeState};
-use super::{GroupKey, Scheduler, requirements};
+use super::{GroupKey, Scheduler, group_key, requirements};
 use crate::clock::MonotonicTime;
 use crate::data_location::claim::{Claim, has_never_run};
 use crate::data_location::data_move::DataMove;
 use crate::data_location::inventory::{Inventory, NodeVolume, PathSearch};
 use crate::data_location::names::{describe, hostname};
-use crate::data_location::placement::{Decision, Required, decide};
+use crate::data_location::placement::{Decision, Required, decide, last_placed};
 use crate::data_location::slot::DataSlot;
 use crate::pass::Pass;
 use crate::transitions::{self, is_live};
@@ -103,10 +102,14 @@ impl Scheduler {
                     due.into_iter().chain(self.data_waiters.deadline).min();
                 self.wait(task, "", &why, pass)
             }
-            Decision::Prefer(node) => match was_rejected(slot.tasks(pass.tx), &node) {
-                true => Ok(false),
-                false => self.prefer(task, &node, needs, pass),
-            },
+            Decision::Try(node) if was_rejected(slot.tasks(pass.tx), &node) => Ok(false),
+            Decision::Try(node) | Decision::Prefer(node) => self.prefer(task, &node, needs, pass),
+            Decision::Avoid(node) => {
+                let (service, version) = group_key(task);
+                self.cluster
+                    .mark_faulty(&service, version, &node, pass.now.monotonic);
+                Ok(false)
+            }
             Decision::Require(required) => self.require(slot, task, &required, needs, pass),
         }
     }
@@ -185,17 +188,17 @@ impl Scheduler {
             node,
             source,
             moving,
+            is_kept,
         } = required;
         let Some((at, state, here)) = self.state_of(node, task) else {
             return self.wait(task, "", "", pass);
         };
-        if moving.is_some() && slot.tasks(pass.tx).any(|it| it.node_id == **node) {
+        if *is_kept && slot.tasks(pass.tx).any(|it| it.node_id == **node) {
             needs.kind.drop_constraints();
         }
         // A paused node keeps the slots that it has.
         let spec = state.node.spec.as_ref();
-        let is_closed =
-            moving.is_none() && spec.is_some_and(|it| it.availability() == Availability::Drain);
+        let is_closed = !is_kept && spec.is_some_and(|it| it.availability() == Availability::Drain);
         let refusal = is_closed.then_some(Refusal::NotReady);
         let refusal = refusal
             .or(needs.kind.refusal(&state.node))
@@ -327,11 +330,6 @@ fn needs_snapshot(view: &View, task: &Task) -> bool {
         |it: &Arc<Task>| it.spec == task.spec && it.observed_state() == TaskState::Failed;
     snapshot.is_restored
         && !last_placed(view.tasks_by_slot(&task.service_id, task.slot)).is_some_and(has_failed)
-}
-
-fn last_placed<'a>(tasks: impl Iterator<Item = &'a Arc<Task>>) -> Option<&'a Arc<Task>> {
-    let placed = tasks.filter(|it| !it.node_id.is_empty());
-    placed.max_by_key(|it| it.meta.as_ref()?.created_at.as_ref().map(unix_nanos))
 }
 
 /// Whether the last of these tasks could not start on the node.

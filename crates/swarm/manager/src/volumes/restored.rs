@@ -1,4 +1,4 @@
-//! After a restore of the swarm, nodes know more of replicated volumes than the managers do.
+//! After a restore of the swarm or `--force-new-cluster`, nodes know more of replicated volumes than the managers do.
 
 use std::collections::BTreeSet;
 

@@ -83,6 +83,7 @@ const METHODS: &[Method] = &[
     Method { service: "skep.v1.Images", name: "Report", allowed: AllowedCallers::Members, forwarding: Forwarding::Always, streams_in: false },
     Method { service: "skep.v1.Images", name: "Unneeded", allowed: AllowedCallers::Members, forwarding: Forwarding::Always, streams_in: false },
     Method { service: "skep.v1.Liveness", name: "Heartbeats", allowed: AllowedCallers::Members, forwarding: Forwarding::Always, streams_in: true },
+    Method { service: "skep.v1.LocalData", name: "Claimed", allowed: AllowedCallers::Members, forwarding: Forwarding::Always, streams_in: false },
     Method { service: "skep.v1.LocalData", name: "Report", allowed: AllowedCallers::Members, forwarding: Forwarding::Always, streams_in: false },
     Method { service: "skep.v1.LocalData", name: "Watch", allowed: AllowedCallers::Members, forwarding: Forwarding::Always, streams_in: false },
     Method { service: "skep.v1.Networks", name: "Find", allowed: AllowedCallers::Members, forwarding: Forwarding::Always, streams_in: false },

@@ -1059,6 +1059,13 @@ pub mod local_data_client {
         ) -> skep_grpc::Reply<'_, ()> {
             self.0.unary("/skep.v1.LocalData/Report", request.into_request())
         }
+        /// The names of the caller's volumes that services claim.
+        pub fn claimed(
+            &mut self,
+            request: impl tonic::IntoRequest<()>,
+        ) -> skep_grpc::Reply<'_, ::prost::alloc::vec::Vec<u8>> {
+            self.0.unary("/skep.v1.LocalData/Claimed", request.into_request())
+        }
     }
 }
 /// The server of `skep.v1.LocalData`.
@@ -1083,6 +1090,11 @@ pub mod local_data_server {
             &self,
             request: tonic::Request<::prost::alloc::vec::Vec<u8>>,
         ) -> Result<tonic::Response<()>, tonic::Status>;
+        /// The names of the caller's volumes that services claim.
+        async fn claimed(
+            &self,
+            request: tonic::Request<()>,
+        ) -> Result<tonic::Response<::prost::alloc::vec::Vec<u8>>, tonic::Status>;
     }
     pub type LocalDataServer<S> = skep_grpc::Server<Methods, S>;
     #[derive(Debug)]
@@ -1093,6 +1105,7 @@ pub mod local_data_server {
             match call.path() {
                 "/skep.v1.LocalData/Watch" => call.server_streaming(S::watch),
                 "/skep.v1.LocalData/Report" => call.unary(S::report),
+                "/skep.v1.LocalData/Claimed" => call.unary(S::claimed),
                 _ => call.unimplemented(),
             }
         }

@@ -94,10 +94,7 @@ impl<'a> LoopBench<'a> {
     }
 
     fn now(&self) -> Moment {
-        Moment {
-            wall: SystemTime::now(),
-            monotonic: self.now,
-        }
+        Moment::new(SystemTime::now(), self.now)
     }
 
     fn write(&self, change: impl FnOnce(&mut Tx) -> Result<(), TxError>) {

@@ -114,10 +114,7 @@ pub fn filled(
         Ok(())
     });
     let mut stages = Stages::new(1, UsageBook::new(Clock::system()));
-    let now = Moment {
-        wall: SystemTime::UNIX_EPOCH,
-        monotonic: Duration::ZERO,
-    };
+    let now = Moment::new(SystemTime::UNIX_EPOCH, Duration::ZERO);
     stages.load(&store.view(), now);
     let mut pass = || {
         let done = runtime.block_on(store.update(|tx| stages.pass(tx, &[], now, 10_000)));

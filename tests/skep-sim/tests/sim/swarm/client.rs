@@ -89,10 +89,14 @@ impl Swarm<'_> {
     }
 
     pub fn drain(&mut self, id: &str) {
+        self.set_availability(id, Availability::Drain);
+    }
+
+    pub fn set_availability(&mut self, id: &str, availability: Availability) {
         self.retry(|swarm| {
             let node = swarm.view().node(id).unwrap().clone();
             let mut spec = node.spec.clone().unwrap();
-            spec.set_availability(Availability::Drain);
+            spec.set_availability(availability);
             let request = Request::new(UpdateNodeRequest {
                 node_id: id.to_owned(),
                 node_version: node.meta.as_ref().unwrap().version,
@@ -119,11 +123,11 @@ impl Swarm<'_> {
         all.unwrap().runs.into_iter().rev().collect()
     }
 
-    fn control(&self) -> ControlServer {
+    pub(super) fn control(&self) -> ControlServer {
         self.managers.serving().unwrap().control.clone()
     }
 
-    fn retry(&mut self, call: impl Fn(&mut Self) -> Result<(), Status>) {
+    pub(super) fn retry(&mut self, call: impl Fn(&mut Self) -> Result<(), Status>) {
         if !(0..MAX_RETRIES).any(|_| call(self).is_ok()) {
             call(self).unwrap();
         }

@@ -6,6 +6,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use prost_types::Timestamp;
 use skep_jobs::Jobs;
+use skep_local_data_leader::LocalDataLeader;
 use skep_manager::testing::{Leader, SimManager};
 use skep_manager::{LeaderService, LeaderServices};
 use skep_objects::raftpb::Message;
@@ -187,6 +188,7 @@ impl Manager {
             Arc::new(Jobs(Arc::new(Daemon))),
             Arc::new(skep_releases::Releases::new(Daemon)),
             Arc::new(ReplicationLeader::default()),
+            Arc::new(LocalDataLeader::default()),
         ];
         let features = LeaderServices::new(Default::default(), features);
         Self {

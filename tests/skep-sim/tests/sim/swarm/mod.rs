@@ -3,8 +3,9 @@
 //! **Real:** each manager's store and raft member, its control API, and all that a leader runs: the dispatcher, the
 //! loops, and the leader services that [`managers`] lists. Workers run the real lease state machine.
 //!
-//! **Simulated:** disks, the network, containers ([`worker`]) and the data of volumes ([`replicas`]). There is no TLS
-//! and no forwarding: clients and workers call the leader. The runtime has no I/O driver, so it cannot open a socket.
+//! **Simulated:** disks, the network, containers ([`worker`]) and the data of volumes ([`replicas`],
+//! [`local_volumes`]). There is no TLS and no forwarding: clients and workers call the leader. The runtime has no I/O
+//! driver, so it cannot open a socket.
 //!
 //! **Time** is tokio's paused clock, and passes only inside the methods of [`Swarm`]. Each manager has its own wall
 //! clock, which follows it and can be shifted. In one step, the leader's tasks run until all of them wait. Then raft
@@ -20,8 +21,11 @@
 //! not depend on them.
 
 mod client;
+mod local_volumes;
 mod managers;
+mod operator;
 mod replicas;
+mod session;
 mod worker;
 
 use std::time::Duration;
@@ -34,12 +38,13 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::time::Instant;
 
 pub use self::client::{STACK, container_of, job, service};
+pub use self::local_volumes::Files;
 use self::managers::Managers;
 pub use self::managers::{LAST_LINES, Outcome, START};
 pub use self::worker::Container;
 use self::worker::Worker;
 
-const WORKERS: [&str; 3] = ["w1", "w2", "w3"];
+pub const WORKERS: [&str; 3] = ["w1", "w2", "w3"];
 /// A silent worker is down after three periods, or six after an election.
 const HEARTBEAT_PERIOD: Duration = Duration::from_secs(1);
 /// Steps grow from the shortest to the longest while nothing happens.
@@ -76,6 +81,21 @@ pub fn with_elections(scenario: impl Fn(&mut Swarm)) {
 
 /// Runs a scenario once, on a new swarm. Returns the number of writes after [`Swarm::begin_elections`].
 pub fn simulate(elections: Option<(usize, Outcome)>, scenario: impl Fn(&mut Swarm)) -> usize {
+    run(WORKERS.map(Worker::new).into(), elections, scenario)
+}
+
+/// Runs a scenario once, on a swarm whose workers also report and move local volumes.
+pub fn with_local_volumes(workers: &[&'static str], scenario: impl Fn(&mut Swarm)) {
+    let workers = workers.iter().copied().map(Worker::with_local_volumes);
+    run(workers.collect(), None, scenario);
+}
+
+fn run(
+    workers: Vec<Worker>,
+    elections: Option<(usize, Outcome)>,
+    scenario: impl Fn(&mut Swarm),
+) -> usize {
+    let ids = Vec::from_iter(workers.iter().map(|worker| worker.id));
     let mut builder = Builder::new_current_thread();
     let runtime = builder.enable_time().start_paused(true).build().unwrap();
     let _context = runtime.enter();
@@ -84,28 +104,28 @@ pub fn simulate(elections: Option<(usize, Outcome)>, scenario: impl Fn(&mut Swar
         start: Instant::now(),
         step: MIN_STEP,
         managers: Managers::new(),
-        workers: WORKERS.map(Worker::new).into(),
+        workers,
         elections,
         writes: None,
     };
     let store = swarm.managers.store().clone();
-    swarm.complete(async move { store.update(seed).await.unwrap() });
+    swarm.complete(async move { store.update(|tx| seed(tx, &ids)).await.unwrap() });
     swarm.managers.begin_term();
     swarm.until(|it| it.workers.iter().all(Worker::has_session));
     scenario(&mut swarm);
     swarm.writes.unwrap_or_default()
 }
 
-fn seed(tx: &mut Tx) -> Result<(), TxError> {
+fn seed(tx: &mut Tx, workers: &[&str]) -> Result<(), TxError> {
     let heartbeat_period = Some(duration_message(HEARTBEAT_PERIOD));
     let spec = ClusterSpec {
         dispatcher: Some(DispatcherConfig { heartbeat_period }),
         ..ClusterSpec::default()
     };
     skep_manager::testing::seed(tx, spec)?;
-    for id in WORKERS {
+    for id in workers {
         tx.create_node(Node {
-            id: id.to_owned(),
+            id: (*id).to_owned(),
             spec: Some(NodeSpec {
                 membership: Membership::Accepted.into(),
                 ..NodeSpec::default()
@@ -231,6 +251,7 @@ impl Swarm<'_> {
                 self.step = MIN_STEP;
             }
         }
+        worker::advance_moves(&mut self.workers, now);
         let connected = self.workers.iter_mut().filter(|it| it.reaches_workers);
         replicas::exchange(connected.map(|it| &mut it.replicas).collect(), now);
         replicas::assert_one_writer(self.workers.iter().map(|it| &it.replicas), now);

@@ -1,30 +1,28 @@
-//! A worker: its session with the leader, and its containers.
+//! A worker: its tasks and their containers.
 //!
 //! A container with the arguments `SECONDS CODE` exits with that code after that time. Any other runs until it is
-//! stopped.
+//! stopped. It writes to its writable volumes all the time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use futures::stream::{BoxStream, select_all};
-use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _};
-use skep_lease::messages::{Assignments, Hello};
+use futures::FutureExt as _;
 use skep_manager::testing::SimManager;
 use skep_objects::swarmkit::assignment::Item;
 use skep_objects::swarmkit::assignment_change::AssignmentAction;
 use skep_objects::swarmkit::update_task_status_request::TaskStatusUpdate;
 use skep_objects::swarmkit::{
-    AssignmentsMessage, AssignmentsRequest, EngineDescription, NodeDescription, NodeRole,
-    PluginDescription, SessionRequest, Task, TaskState, TaskStatus, UpdateTaskStatusRequest,
-    assignments_message,
+    AssignmentsMessage, Task, TaskState, TaskStatus, UpdateTaskStatusRequest, assignments_message,
+    mount,
 };
-use skep_rpc::Caller;
+use skep_objects::volume_moves::Report;
 use skep_rpc::skep_v1::copies_client::CopiesClient;
 use skep_rpc::swarmkit::dispatcher_server::Dispatcher as _;
 use tokio::sync::mpsc::{self, error::TryRecvError};
-use tonic::{Request, Status};
 
+use super::local_volumes::{Files, LocalVolumes};
 use super::replicas::Replicas;
+use super::session::{Received, request, run_session};
 
 /// Long enough that a replacement which starts too early overlaps with the container.
 const STOP_TIME: Duration = Duration::from_secs(1);
@@ -33,10 +31,16 @@ const STOP_TIME: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub struct Container {
     pub node: &'static str,
+    /// As in `db.1`.
+    pub name: String,
     pub image: String,
     pub is_hook: bool,
     pub started: Duration,
     pub ended: Option<Duration>,
+    /// What its local volumes held when it started.
+    pub found: BTreeMap<String, Files>,
+    /// What they held after its last write.
+    pub written: BTreeMap<String, Files>,
     task: String,
     /// When it ends, and in which state.
     exit: (Duration, TaskState),
@@ -47,20 +51,18 @@ pub struct Worker {
     pub reaches_managers: bool,
     pub reaches_workers: bool,
     pub rejects_tasks: bool,
+    pub fails_containers: bool,
+    pub local_volumes: Option<LocalVolumes>,
     pub containers: Vec<Container>,
     pub replicas: Replicas,
     tasks: BTreeMap<String, Task>,
     /// Closed when the session has ended.
     inbox: Option<mpsc::UnboundedReceiver<Received>>,
+    /// For the reports about local volumes.
+    outbox: Option<mpsc::UnboundedSender<Report>>,
     session: Option<String>,
     /// In this session.
     reported: BTreeMap<String, TaskState>,
-}
-
-enum Received {
-    Session(String),
-    Tasks(AssignmentsMessage),
-    Volumes(Assignments),
 }
 
 impl Container {
@@ -73,6 +75,13 @@ impl Container {
         let after = |seconds: &str| now + Duration::from_secs(seconds.parse().unwrap());
         Self {
             node,
+            name: format!(
+                "{}.{}",
+                task.service_annotations.as_ref().unwrap().name,
+                task.slot
+            ),
+            found: BTreeMap::new(),
+            written: BTreeMap::new(),
             image: spec.image.clone(),
             is_hook: spec.env.iter().any(|it| it == "SKEP_PRE_DEPLOY=1"),
             started: now,
@@ -85,15 +94,99 @@ impl Container {
             },
         }
     }
+
+    /// Creates the task's volumes that the node lacks.
+    fn mount(&mut self, task: &Task, local: &mut LocalVolumes) {
+        let mounts = &task.spec.as_ref().unwrap().container_spec().unwrap().mounts;
+        for mount in mounts
+            .iter()
+            .filter(|mount| mount.r#type() == mount::Type::Volume)
+        {
+            let name = mount
+                .source
+                .replace("{{.Task.Slot}}", &task.slot.to_string());
+            let files = local.volumes.entry(name.clone()).or_default();
+            self.found.insert(name.clone(), files.clone());
+            if !mount.readonly {
+                self.written.insert(name, files.clone());
+            }
+        }
+    }
+
+    fn write(&mut self, local: &mut LocalVolumes, now: Duration) {
+        for (name, written) in &mut self.written {
+            let files = local
+                .volumes
+                .get_mut(name)
+                .expect("a mounted volume is not removed");
+            files.write(&self.task, now);
+            written.clone_from(files);
+        }
+    }
 }
 
 impl Worker {
+    pub fn with_local_volumes(id: &'static str) -> Self {
+        Self {
+            local_volumes: Some(LocalVolumes::default()),
+            ..Self::new(id)
+        }
+    }
+
+    pub fn power_off(&mut self, now: Duration) {
+        self.reaches_managers = false;
+        self.reaches_workers = false;
+        self.inbox = None;
+        self.tasks.clear();
+        self.local_volumes
+            .iter_mut()
+            .for_each(LocalVolumes::restart);
+        for container in self
+            .containers
+            .iter_mut()
+            .filter(|container| container.ended.is_none())
+        {
+            container.exit = (now, TaskState::Failed);
+            container.ended = Some(now);
+        }
+    }
+
+    /// Lets the containers write. Returns whether it has sent a report.
+    fn use_local_volumes(&mut self, now: Duration) -> bool {
+        let Some(local) = &mut self.local_volumes else {
+            return false;
+        };
+        let mut used = BTreeSet::new();
+        for container in self
+            .containers
+            .iter_mut()
+            .filter(|container| container.ended.is_none())
+        {
+            container.write(local, now);
+            used.extend(container.found.keys().cloned());
+        }
+        let Some(outbox) = self.outbox.as_ref().filter(|_| self.session.is_some()) else {
+            local.end_session();
+            return false;
+        };
+        let reports = local.reports(&used);
+        let has_sent = !reports.is_empty();
+        for report in reports {
+            // The next session begins with an inventory.
+            let _ = outbox.send(report);
+        }
+        has_sent
+    }
+
     pub fn new(id: &'static str) -> Self {
         Self {
             id,
             reaches_managers: true,
             reaches_workers: true,
             rejects_tasks: false,
+            fails_containers: false,
+            local_volumes: None,
+            outbox: None,
             containers: Vec::new(),
             replicas: Replicas::new(id),
             tasks: BTreeMap::new(),
@@ -114,18 +207,22 @@ impl Worker {
             self.session = None;
             self.inbox = leader.map(|leader| {
                 let (sender, inbox) = mpsc::unbounded_channel();
-                skep_async::spawn(run_session(self.id, leader.clone(), sender));
+                let (outbox, reports) = mpsc::unbounded_channel();
+                self.outbox = Some(outbox);
+                let reports = self.local_volumes.is_some().then_some(reports);
+                skep_async::spawn(run_session(self.id, leader.clone(), sender, reports));
                 inbox
             });
         }
         self.end_containers(now);
         let (updates, messages) = (self.advance_tasks(now), self.replicas.step(now));
+        let has_reported = self.use_local_volumes(now);
         let (Some(leader), Some(session_id)) = (leader, self.session.clone()) else {
             self.reported.clear();
             self.replicas.forget_reports();
             return leader.is_some();
         };
-        let has_sent = !updates.is_empty() || !messages.is_empty();
+        let has_sent = !updates.is_empty() || !messages.is_empty() || has_reported;
         for message in messages {
             let message = request(self.id, serde_json::to_vec(&message).unwrap());
             let mut client = CopiesClient::new(leader.routes.clone());
@@ -153,6 +250,12 @@ impl Worker {
                 Ok(Received::Session(id)) => self.session = Some(id),
                 Ok(Received::Tasks(message)) => self.assign(message),
                 Ok(Received::Volumes(all)) => self.replicas.assign(all, now),
+                Ok(Received::Moves(all)) => self.local_volumes.as_mut().unwrap().assign(all),
+                Ok(Received::Removal(name)) => self
+                    .local_volumes
+                    .as_mut()
+                    .unwrap()
+                    .acknowledge_removal(&name),
                 Err(error) => return error == TryRecvError::Empty,
             }
         }
@@ -196,7 +299,14 @@ impl Worker {
                 None if task.wanted_state() < TaskState::Running => TaskState::Ready,
                 None if !self.replicas.can_run(task, now) => continue,
                 None => {
-                    self.containers.push(Container::start(self.id, task, now));
+                    let mut container = Container::start(self.id, task, now);
+                    if self.fails_containers {
+                        container.exit = (now + STOP_TIME, TaskState::Failed);
+                    }
+                    if let Some(local) = &mut self.local_volumes {
+                        container.mount(task, local);
+                    }
+                    self.containers.push(container);
                     TaskState::Running
                 }
             };
@@ -216,75 +326,24 @@ impl Worker {
     }
 }
 
-/// Registers, and forwards the leader's messages until either side ends the session.
-async fn run_session(
-    node: &str,
-    leader: SimManager,
-    inbox: mpsc::UnboundedSender<Received>,
-) -> Result<(), Status> {
-    let hello = SessionRequest {
-        running_tasks: Vec::new(),
-        description: Some(description(node)),
-        session_id: String::new(),
-    };
-    let mut session = leader
-        .dispatcher
-        .session(request(node, hello))
-        .await?
-        .into_inner();
-    let session_id = session.try_next().await?.unwrap_or_default().session_id;
-    let _ = inbox.send(Received::Session(session_id.clone()));
-    let hello = Hello {
-        session_id: session_id.clone(),
-        // Nothing connects to it.
-        addr: ([127, 0, 0, 1], 1).into(),
-        sends_inventory: true,
-    };
-    let hello = request(node, serde_json::to_vec(&hello).unwrap());
-    let volumes = CopiesClient::new(leader.routes)
-        .watch(hello)
-        .await?
-        .into_inner();
-    let tasks = request(node, AssignmentsRequest { session_id });
-    let tasks = leader.dispatcher.assignments(tasks).await?.into_inner();
-    let streams: [BoxStream<_>; 2] = [
-        tasks.map_ok(Received::Tasks).boxed(),
-        volumes
-            .map_ok(|it| Received::Volumes(serde_json::from_slice(&it).unwrap()))
-            .boxed(),
-    ];
-    let mut messages = select_all(streams);
-    while messages
-        .try_next()
-        .await?
-        .is_some_and(|it| inbox.send(it).is_ok())
-    {}
-    Ok(())
-}
-
-fn description(node: &str) -> NodeDescription {
-    let plugins = vec![PluginDescription {
-        r#type: "Volume".to_owned(),
-        name: skep_lease::DRIVER.to_owned(),
-    }];
-    NodeDescription {
-        hostname: node.to_owned(),
-        engine: Some(EngineDescription {
-            plugins,
-            ..EngineDescription::default()
-        }),
-        ..NodeDescription::default()
+/// Does the next step of each move.
+pub fn advance_moves(workers: &mut [Worker], now: Duration) {
+    for index in 0..workers.len() {
+        let Some(mut source) = workers[index].local_volumes.take() else {
+            continue;
+        };
+        let is_connected = workers[index].reaches_workers;
+        for (id, assignment) in source.moves_from(workers[index].id) {
+            let target = workers.iter_mut().find(|worker| {
+                worker.id == assignment.to && worker.reaches_workers && is_connected
+            });
+            source.advance(
+                &id,
+                &assignment,
+                target.and_then(|worker| worker.local_volumes.as_mut()),
+                now,
+            );
+        }
+        workers[index].local_volumes = Some(source);
     }
-}
-
-fn request<T>(node: &str, message: T) -> Request<T> {
-    let mut request = Request::new(message);
-    request.extensions_mut().insert(Caller {
-        node_id: node.to_owned(),
-        role: Some(NodeRole::Worker),
-        remote_addr: None,
-        forwarded_by: None,
-        is_local: false,
-    });
-    request
 }

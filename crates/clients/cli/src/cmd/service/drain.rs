@@ -9,7 +9,7 @@ use super::move_data::{POLL_INTERVAL, PROGRESS_TIMEOUT, data_of, request};
 use crate::context::Context;
 use crate::error::CliError;
 
-/// Fails if a move does. Data that a drain does not move gets a warning.
+/// Fails if a task has to keep running. Data that stays on the node gets a warning.
 pub(in crate::cmd) async fn await_drained_data(
     context: &Context,
     host: &str,
@@ -31,7 +31,7 @@ pub(in crate::cmd) async fn await_drained_data(
             remaining
                 .iter()
                 .map(|it| &it.1)
-                .filter(|it| !it.move_status.is_empty())
+                .filter(|data| !data.move_status.is_empty() && !is_given_up(data))
         };
         let is_up = !node.is_down();
         if moves().next().is_none() {
@@ -77,10 +77,18 @@ async fn data_on(
     Ok(found)
 }
 
+/// The drain has stopped the task, because no node can take its data.
+fn is_given_up(data: &SlotData) -> bool {
+    data.is_stopped && data.move_failed
+}
+
 fn describe(service: &str, data: &SlotData) -> String {
     let (source, slot, host) = (&data.source, data.slot, &data.hostname);
     match data.move_status.as_str() {
         "" => format!("{source} of {service}.{slot} stays on {host}"),
+        status if is_given_up(data) => {
+            format!("{service}.{slot} is stopped, and {source} stays on {host}: {status}")
+        }
         status => format!("{source} of {service}.{slot}: {status}"),
     }
 }

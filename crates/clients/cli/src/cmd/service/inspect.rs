@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 use skep_client::{escape, url};
+use skep_objects::local_data::MountPlace;
 
 use super::domains;
 use super::pretty::describe;
@@ -59,6 +60,19 @@ async fn find(context: &Context, name: &str) -> Result<Value, CliError> {
         })
 }
 
+/// Empty under the name `docker`, whose output stays Docker's, and for a daemon that does not classify mounts.
+async fn mount_places(context: &Context, service: &Value) -> Vec<MountPlace> {
+    let mounts = &service["Spec"]["TaskTemplate"]["ContainerSpec"]["Mounts"];
+    if !crate::program::is_skep() || elements(mounts).next().is_none() {
+        return Vec::new();
+    }
+    let path = format!("/services/{}/mounts", text(service, "/ID"));
+    let answer = context.client.get(&path).await.ok();
+    answer
+        .and_then(|places| serde_json::from_value(places).ok())
+        .unwrap_or_default()
+}
+
 async fn pretty(context: &Context, matches: &Matches) -> Result<(), CliError> {
     let networks = context.client.get("/networks").await?;
     let networks: BTreeMap<String, String> = elements(&networks)
@@ -74,7 +88,8 @@ async fn pretty(context: &Context, matches: &Matches) -> Result<(), CliError> {
         match find(context, name).await {
             Ok(service) => {
                 let names = domains::lines(context, &service).await;
-                print!("{}", describe(&service, &networks, &names));
+                let places = mount_places(context, &service).await;
+                print!("{}", describe(&service, &networks, &names, &places));
             }
             Err(error) => errors.push(error),
         }

@@ -1,6 +1,7 @@
 //! Asks the manager which tasks a deployment would restart, and which data it would move.
 
 use serde_json::{Value, json};
+use skep_objects::local_data::MountPlace;
 
 use super::files::{self, ObjectVersions};
 use super::plan::Change;
@@ -18,6 +19,7 @@ const MAX_NAMED_TASKS: usize = 5;
 #[serde(default, rename_all = "PascalCase")]
 struct ServicePlan {
     restarts: Vec<String>,
+    mounts: Vec<MountPlace>,
     data: Vec<String>,
 }
 
@@ -50,13 +52,23 @@ pub(super) async fn add(
         Err(error) if matches!(error.status, Some(403..=405 | 501)) => return Ok(()),
         plan => plan?,
     };
-    let ServicePlan { restarts, data } = decode(plan)?;
+    let ServicePlan {
+        restarts,
+        mounts,
+        data,
+    } = decode(plan)?;
     if !restarts.is_empty() {
         change.verb = "update";
         change.effects.push(match restarts.len() {
             ..=MAX_NAMED_TASKS => format!("restarts {}", restarts.join(", ")),
             count => format!("restarts {count} tasks"),
         });
+    }
+    if matches!(change.verb, "create" | "update") {
+        let kinds = mounts
+            .iter()
+            .map(|place| format!("{} is {}", place.target, place.describe()));
+        change.effects.extend(kinds);
     }
     change.effects.extend(data);
     Ok(())

@@ -10,7 +10,7 @@ use skep_api::{ApiError, Result};
 use skep_image::ImageError;
 use skep_objects::ErrorKind;
 use skep_objects::labels::STACK;
-use skep_objects::local_data::NEVER;
+use skep_objects::labels::data::NEVER;
 use skep_objects::swarmkit::mount::{Type, VolumeOptions};
 use skep_objects::swarmkit::update_config::UpdateOrder;
 use skep_objects::swarmkit::{Annotations, ContainerSpec, Mount, ServiceSpec, service_spec::Mode};

@@ -5,20 +5,24 @@ use std::sync::Arc;
 
 use skep_objects::capabilities::Capability;
 use skep_objects::ids::new_id;
+use skep_objects::local_data::kind::MountKind;
+use skep_objects::local_data::storage::Storage;
+use skep_objects::swarmkit::Node;
 use skep_objects::swarmkit::node_spec::Availability;
-use skep_objects::swarmkit::{Node, Service};
 use skep_objects::volume_moves::Phase;
 use skep_store::records::Record as _;
 use skep_store::{StoreObject as _, View};
 
+use super::exclusion::{Exclusion, exclusion, requirements_of};
 use crate::data_location::claim::Claim;
 use crate::data_location::data_move::DataMove;
 use crate::data_location::inventory::{Inventory, NodeVolume};
-use crate::data_location::names::{Read, describe, hostname, is_path};
+use crate::data_location::mounts::DataUse;
+use crate::data_location::names::{Read, describe, hostname};
 use crate::data_location::search::tasks_with;
 use crate::data_location::slot::DataSlot;
-use crate::orchestrator::service::{self, availability, is_down, meets_constraints};
-use crate::scheduler::filter::{Refusals, Requirements};
+use crate::orchestrator::service::{availability, is_down};
+use crate::scheduler::filter::Refusals;
 use crate::scheduler::nodes::Cluster;
 use crate::transitions::is_live;
 use crate::volumes::replicated::{architecture, host};
@@ -29,6 +33,8 @@ pub struct Group {
     /// By service id and slot number.
     pub slots: BTreeMap<(String, u64), DataSlot>,
     pub sources: BTreeSet<String>,
+    /// See [`DataMove::uncopied`].
+    uncopied: BTreeSet<String>,
     /// Including those of removed services, which follow the data too.
     pub claims: Vec<Claim>,
     /// Nodes whose data a copy must not replace, with the reason.
@@ -42,9 +48,11 @@ impl Group {
             from: from.to_owned(),
             slots: BTreeMap::new(),
             sources: BTreeSet::new(),
+            uncopied: BTreeSet::new(),
             claims: Vec::new(),
             occupied: BTreeMap::new(),
         };
+        let moves_data = open.iter().any(DataSlot::has_data);
         while let Some(slot) = open.pop() {
             let key = (slot.service.id.clone(), slot.number);
             let mut claims = slot.claims(view)?;
@@ -53,19 +61,30 @@ impl Group {
                 continue;
             }
             for (data, claim) in claims {
-                for node in claim.left_on.keys() {
-                    let why = format!(
-                        "it has {}, which {} has started without",
-                        describe(&data.source),
-                        slot.name()
-                    );
-                    group.occupied.insert(node.clone(), why);
+                let source = &data.source;
+                let is_new = group.sources.insert(source.clone());
+                // A cache that each replica has must not keep the data from moving.
+                let stays = !data.is_data()
+                    && (data.is_host_path || moves_data && is_common(view, &slot, source, from)?);
+                if stays || data.is_host_path {
+                    group.uncopied.insert(source.clone());
                 }
-                let is_new = group.sources.insert(data.source.clone());
-                if is_path(&data.source) && !data.is_required {
+                if stays {
                     group.claims.push(claim);
-                } else if is_new {
-                    open.extend(group.add_claims(view, &data.source)?);
+                    continue;
+                }
+                for node in claim.left_on.keys() {
+                    if NodeVolume::is_on(view, source, node) {
+                        let why = format!(
+                            "it has {}, which {} has started without",
+                            describe(source),
+                            slot.name()
+                        );
+                        group.occupied.insert(node.clone(), why);
+                    }
+                }
+                if is_new {
+                    open.extend(group.add_claims(view, source)?);
                 }
             }
             group.slots.insert(key, slot);
@@ -94,26 +113,67 @@ impl Group {
         Ok(users)
     }
 
-    /// Whether a drain or a constraint sends one of the slots to another node. Without such a node its task stops and
-    /// waits, as in Docker.
+    /// The volumes that a move copies.
+    pub fn volumes(&self) -> impl Iterator<Item = &String> {
+        self.sources.difference(&self.uncopied)
+    }
+
+    /// Whether one of the slots has to leave the node. If no other node could help, a task that is not being updated
+    /// stops or stays pending, as in Docker.
     pub fn must_leave(&self, view: &View) -> bool {
-        self.slots.values().any(|slot| {
-            let needs = requirements_of(&slot.service);
-            let accepts = |it: &Arc<Node>| {
-                availability(it) == Availability::Active && needs.kind.refusal(it).is_none()
-            };
-            is_excluded(view, slot, &self.from) && view.nodes().any(accepts)
-        })
+        self.slots
+            .values()
+            .any(|slot| match exclusion(view, slot, &self.from) {
+                None => false,
+                Some(Exclusion::Drain | Exclusion::Update) => true,
+                Some(Exclusion::Room) => self.choose_target(view, "").is_ok(),
+                Some(Exclusion::Constraint) => {
+                    let needs = requirements_of(&slot.service);
+                    view.nodes().any(|node| {
+                        availability(node) == Availability::Active
+                            && needs.kind.refusal(node).is_none()
+                    })
+                }
+            })
+    }
+
+    /// Whether a drain stops the tasks if their data cannot be moved.
+    pub fn yields_to_drain(&self, view: &View) -> bool {
+        let is_drained = view
+            .node(&self.from)
+            .is_some_and(|node| availability(node) == Availability::Drain);
+        is_drained && self.fixed_data().is_none()
+    }
+
+    fn fixed_data(&self) -> Option<&DataUse> {
+        let mut uses = self.slots.values().flat_map(|slot| &slot.uses);
+        uses.find(|data| data.kind == MountKind::Fixed)
+    }
+
+    /// Whether what the managers know about the data is enough to begin a move.
+    pub fn is_known(&self, view: &View) -> Read<bool> {
+        let is_outdated =
+            Inventory::of(view, &self.from)?.is_some_and(|inventory| inventory.is_outdated);
+        Ok(!is_outdated && self.vanished().is_none())
+    }
+
+    fn vanished(&self) -> Option<&Claim> {
+        self.claims.iter().find(|claim| claim.vanished.is_some())
     }
 
     /// Why the data cannot be copied to any node.
     pub fn source_obstacle(&self, view: &View) -> Option<String> {
-        let mut uses = self.slots.values().flat_map(|it| &it.uses);
-        if let Some(data) = uses.find(|it| it.is_required && is_path(&it.source)) {
-            return Some(format!("{} is never copied", describe(&data.source)));
+        if let Some(data) = self.fixed_data() {
+            return Some(format!(
+                "{} is fixed data, which is never copied",
+                describe(&data.source)
+            ));
         }
-        if let Some(name) = self.sources.iter().find(|it| it.contains("{{")) {
-            return Some(format!("the name {name} depends on the node"));
+        if let Some(claim) = self.vanished() {
+            return Some(format!("{} has vanished", describe(&claim.source)));
+        }
+        if self.volumes().next().is_none() {
+            return Some("it has only host paths, which are never copied".to_owned());
         }
         let name = self
             .claims
@@ -164,7 +224,7 @@ impl Group {
 
     /// Why the tasks cannot run on a node, or the data cannot be copied there.
     pub fn target_obstacle(&self, view: &View, node: &Arc<Node>) -> Option<String> {
-        let volumes = || self.sources.iter().filter(|it| !is_path(it));
+        let volumes = || self.volumes();
         let is_rival = |it: DataMove| {
             it.to == node.id
                 && it.from != self.from
@@ -177,7 +237,15 @@ impl Group {
         };
         let can_receive = node.supports(Capability::LocalData)
             && matches!(Inventory::of(view, &node.id), Ok(Some(_)));
+        let is_foreign = |volume: &&String| {
+            NodeVolume::storage_on(view, volume, &node.id)
+                .is_some_and(|storage| storage != Storage::Volume)
+        };
+        let foreign = volumes().find(is_foreign);
         self.refusal(view, node)
+            .or_else(|| {
+                foreign.map(|volume| format!("its volume {volume} is not in skep's own directory"))
+            })
             .or_else(|| self.occupied.get(&node.id).cloned())
             .or_else(|| (!can_receive).then(|| "it runs dockerd or an older skep".to_owned()))
             .or_else(|| {
@@ -213,7 +281,21 @@ impl Group {
         }
         reasons.sort();
         let first: Vec<_> = reasons.into_iter().take(3).map(|it| it.1).collect();
+        if first.is_empty() {
+            return Err("the swarm has no other node".to_owned());
+        }
         Err(format!("no node can take it ({})", first.join("; ")))
+    }
+
+    /// The move that a drain or the services' specs call for.
+    pub fn needed_move(&self, view: &View, now: i64) -> Read<Option<DataMove>> {
+        let is_up = view.node(&self.from).is_some_and(|node| !is_down(node));
+        if !is_up || !self.is_known(view)? || !self.must_leave(view) {
+            return Ok(None);
+        }
+        let mut moving = self.new_move(self.choose_target(view, ""), now);
+        moving.stops_tasks = moving.has_failed() && self.yields_to_drain(view);
+        Ok(Some(moving))
     }
 
     /// A first attempt. Without a target it has failed already.
@@ -222,6 +304,7 @@ impl Group {
             id: new_id(),
             from: self.from.clone(),
             sources: self.sources.clone(),
+            uncopied: self.uncopied.clone(),
             slots: self.slots.keys().cloned().collect(),
             phase: if target.is_ok() {
                 Phase::Copying
@@ -236,19 +319,17 @@ impl Group {
     }
 }
 
-/// Whether the slot needs its data, and may not run on that node.
-pub fn is_excluded(view: &View, slot: &DataSlot, node: &str) -> bool {
-    let excludes = |node: &Arc<Node>| {
-        availability(node) == Availability::Drain
-            || !meets_constraints(node, &service::task_spec(&slot.service))
-    };
-    slot.uses.iter().any(|it| it.is_required)
-        && view.node(node).is_some_and(excludes)
-        && slot.is_wanted(view)
-}
-
-fn requirements_of(service: &Service) -> Requirements {
-    let endpoint = service.spec.as_ref().and_then(|it| it.endpoint.as_ref());
-    let ports = endpoint.into_iter().flat_map(|it| &it.ports);
-    Requirements::of(&service::task_spec(service), ports, std::iter::empty())
+/// Whether other slots have a preferred volume too, and it is the data of none on this node.
+fn is_common(view: &View, slot: &DataSlot, source: &str, node: &str) -> Read<bool> {
+    let mut has_others = false;
+    for claim in Claim::on(view, source)? {
+        let Some(user) = DataSlot::of_claim(view, &claim) else {
+            continue;
+        };
+        if claim.node == node && user.use_of(source).is_some_and(DataUse::is_data) {
+            return Ok(false);
+        }
+        has_others |= user.service.id != slot.service.id || user.number != slot.number;
+    }
+    Ok(has_others)
 }

@@ -1,20 +1,15 @@
-//! What clients ask about a service's data: to move it, where it is, and what a spec would do with it.
+//! Begins the move that `service move` asks for.
 
-use std::sync::Arc;
-
-use skep_objects::local_data::{MoveRequest, SlotData};
-use skep_objects::swarmkit::{Node, Service};
+use skep_objects::local_data::MoveRequest;
 use skep_objects::volume_moves::Phase;
 use skep_store::records::NamedRecord as _;
-use skep_store::{StoreObject as _, Tx, TxError, View};
+use skep_store::{StoreObject as _, Tx, TxError};
 
-use super::group::{Group, is_excluded};
+use super::group::Group;
+use super::places::locate;
 use crate::control_error::ControlError;
 use crate::data_location::data_move::DataMove;
-use crate::data_location::names::{Read, describe, hostname};
-use crate::data_location::search::{Found, find};
 use crate::data_location::slot::DataSlot;
-use crate::orchestrator::service::{is_down, meets_constraints, task_spec};
 use crate::volumes::replicated::host;
 
 /// Stores a move in the place of any other of the same data. `request.node` is an id.
@@ -100,95 +95,4 @@ pub fn begin(tx: &mut Tx, service: &str, request: &MoveRequest) -> Result<(), Co
         ..group.new_move(Ok(target.id.clone()), tx.now().seconds)
     };
     Ok(moving.put(tx)?)
-}
-
-/// Where the service's slots have their data.
-pub fn locate(view: &View, service: &Arc<Service>) -> Read<Vec<SlotData>> {
-    let mut all = Vec::new();
-    for slot in DataSlot::all_of(view, service)
-        .iter()
-        .filter(|it| it.is_wanted(view))
-    {
-        let claims = slot.claims(view)?;
-        let own_node = claims.first().map(|(_, it)| it.node.clone());
-        for (_, claim) in claims {
-            let moving = match DataMove::of(view, slot, &claim.node)? {
-                None if own_node.as_ref() == Some(&claim.node) => {
-                    due_move(view, slot, &claim.node)?
-                }
-                stored => stored,
-            };
-            all.push(SlotData {
-                slot: slot.number,
-                source: claim.source,
-                hostname: view
-                    .node(&claim.node)
-                    .map_or(claim.hostname, |it| host(it).to_owned()),
-                node_id: claim.node,
-                left_on: claim.left_on.into_values().collect(),
-                move_failed: moving.as_ref().is_some_and(DataMove::has_failed),
-                move_status: moving.map(|it| it.status(view)).unwrap_or_default(),
-            });
-        }
-    }
-    Ok(all)
-}
-
-/// The move that the data mover is about to store, so that a client sees it as soon as its drain is acknowledged.
-fn due_move(view: &View, slot: &DataSlot, node: &str) -> Read<Option<DataMove>> {
-    if view.node(node).is_none_or(|it| is_down(it)) || !is_excluded(view, slot, node) {
-        return Ok(None);
-    }
-    let group = Group::of(view, vec![slot.clone()], node)?;
-    Ok(group
-        .must_leave(view)
-        .then(|| group.new_move(group.choose_target(view, ""), 0)))
-}
-
-/// Says which existing data a service that is not stored like this would get, and which data would move.
-#[must_use]
-pub fn preview(view: &View, service: &Service) -> Vec<String> {
-    let slots = DataSlot::all_of(view, &Arc::new(service.clone()));
-    let of_slot = |it| preview_slot(view, it).unwrap_or_else(|error| vec![error.to_string()]);
-    let mut lines: Vec<String> = slots
-        .iter()
-        .filter(|it| it.is_wanted(view))
-        .flat_map(of_slot)
-        .collect();
-    lines.dedup();
-    lines
-}
-
-fn preview_slot(view: &View, slot: &DataSlot) -> Read<Vec<String>> {
-    let is_allowed = |node: &Node| meets_constraints(node, &task_spec(&slot.service));
-    let is_new = view.service(&slot.service.id).is_none();
-    let mut lines = Vec::new();
-    for data in &slot.uses {
-        let (claim, is_news) = match find(view, slot, data, &is_allowed, 0)? {
-            Found::Own(claim) => (claim, is_new),
-            Found::Existing(claim) => (claim, true),
-            Found::Hint(_) | Found::Nothing => continue,
-        };
-        let group = Group::of(view, vec![slot.clone()], &claim.node)?;
-        if group.must_leave(view) {
-            let moving = group.new_move(group.choose_target(view, ""), 0);
-            lines.push(match hostname(view, &moving.to) {
-                "" => moving.status(view),
-                to => format!("moves {} from {} to {to}", moving.subject(), claim.hostname),
-            });
-            let others = group
-                .slots
-                .values()
-                .filter(|it| it.service.id != slot.service.id && !moving.to.is_empty());
-            lines.extend(others.map(|it| format!("restarts {}, which moves with it", it.name())));
-            break;
-        } else if is_news {
-            lines.push(format!(
-                "uses {} on {}",
-                describe(&claim.source),
-                claim.hostname
-            ));
-        }
-    }
-    Ok(lines)
 }

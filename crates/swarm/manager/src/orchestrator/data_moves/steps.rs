@@ -4,7 +4,9 @@
 //! the commit. So any failure before it lets the tasks start again on the source.
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use prost_types::Timestamp;
 use skep_objects::swarmkit::{Task, TaskState};
 use skep_objects::volume_moves::{Phase, Progress};
 use skep_store::records::NamedRecord as _;
@@ -13,10 +15,11 @@ use skep_template::task::service_name;
 use tracing::{info, warn};
 
 use super::group::Group;
+use crate::clock::Moment;
 use crate::data_location::claim::Claim;
 use crate::data_location::data_move::DataMove;
 use crate::data_location::inventory::NodeVolume;
-use crate::data_location::names::hostname;
+use crate::data_location::names::{Read, hostname};
 use crate::data_location::search::tasks_with;
 use crate::orchestrator::restart;
 use crate::orchestrator::service::{self, is_down};
@@ -24,30 +27,43 @@ use crate::orchestrator::slot::{self, SlotKey};
 use crate::pass::Pass;
 
 /// A source reports several times within this.
-const SILENCE_TIMEOUT_SECONDS: i64 = 120;
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(120);
 /// It doubles with each failure, because a late one has restarted the tasks.
-const RETRY_SECONDS: i64 = 5;
-const MAX_RETRY_SECONDS: i64 = 3600;
+const RETRY_DELAY: Duration = Duration::from_secs(5);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(3600);
 /// How often a move without a target looks for room, which depends on all tasks.
-const TARGET_CHECK_SECONDS: i64 = 30;
+const TARGET_CHECK_PERIOD: Duration = Duration::from_secs(30);
 
-/// Returns when to call it again without an event, in seconds since 1970.
-pub fn advance(moving: DataMove, pass: &mut Pass<'_>) -> Result<Option<i64>, TxError> {
+/// Returns how soon to call it again without an event.
+pub fn advance(mut moving: DataMove, pass: &mut Pass<'_>) -> Result<Option<Duration>, TxError> {
     let group = Group::of(pass.tx, moving.current_slots(pass.tx), &moving.from)?;
     let is_over = match moving.phase {
         Phase::Committed => is_cleaned_up(pass.tx, &moving, &group),
         Phase::Stopping | Phase::Finishing => false,
         Phase::Copying | Phase::Failed => {
-            group.slots.is_empty() || !moving.is_requested && !group.must_leave(pass.tx)
+            group.slots.is_empty()
+                || pass.tx.node(&moving.from).is_none()
+                || !moving.is_requested && !group.must_leave(pass.tx)
         }
     };
+    // Once stopped, the tasks stay so during further attempts: the operator may be turning the node off.
+    let has_given_up = moving.stops_tasks || moving.has_failed();
+    moving.stops_tasks = has_given_up && !moving.is_requested && group.yields_to_drain(pass.tx);
     match moving.phase {
         _ if is_over => moving.remove(pass.tx).map(|()| None),
         Phase::Committed => Ok(None),
-        Phase::Failed => retry(moving, &group, pass.tx),
+        Phase::Failed => retry(moving, &group, pass),
         _ if moving.skips_copy => switch(&moving, &group, pass).map(|()| None),
         _ => copy(moving, &group, pass),
     }
+}
+
+/// The time since the move last changed.
+fn age(moving: &DataMove, now: Moment) -> Duration {
+    now.since(&Timestamp {
+        seconds: moving.changed,
+        nanos: 0,
+    })
 }
 
 /// A slot that has lost the target may be back on the source, and uses the old copy.
@@ -57,10 +73,14 @@ fn is_cleaned_up(view: &View, moving: &DataMove, group: &Group) -> bool {
         || moving.volumes().any(|it| group.sources.contains(it))
 }
 
-fn copy(mut moving: DataMove, group: &Group, pass: &mut Pass<'_>) -> Result<Option<i64>, TxError> {
+fn copy(
+    mut moving: DataMove,
+    group: &Group,
+    pass: &mut Pass<'_>,
+) -> Result<Option<Duration>, TxError> {
     let (now, phase) = (pass.tx.now().seconds, moving.phase);
     let users = users(pass.tx, &moving, group);
-    if let Some(why) = failure(pass.tx, &moving, group, now) {
+    if let Some(why) = failure(pass.tx, &moving, group, pass.now) {
         warn!(
             volume.name = moving.subject(),
             reason = why,
@@ -77,6 +97,7 @@ fn copy(mut moving: DataMove, group: &Group, pass: &mut Pass<'_>) -> Result<Opti
             moving.phase = Phase::Stopping;
         }
     } else if phase == Phase::Stopping && users.is_empty() {
+        mark_copies(pass.tx, &moving)?;
         moving.phase = Phase::Finishing;
     } else if phase == Phase::Finishing && moving.progress == Progress::Installed {
         commit(pass.tx, &moving, group)?;
@@ -86,10 +107,29 @@ fn copy(mut moving: DataMove, group: &Group, pass: &mut Pass<'_>) -> Result<Opti
         moving.changed = now;
     }
     moving.put(pass.tx)?;
-    Ok(Some(moving.changed + SILENCE_TIMEOUT_SECONDS))
+    Ok(Some(SILENCE_TIMEOUT.saturating_sub(age(&moving, pass.now))))
 }
 
-fn failure(view: &View, moving: &DataMove, group: &Group, now: i64) -> Option<String> {
+/// The target is about to give its copies the volumes' names. They are not the slots' data until the commit.
+fn mark_copies(tx: &mut Tx, moving: &DataMove) -> Result<(), TxError> {
+    for mut claim in claims_on_source(tx, moving)? {
+        claim.abandoned_copies.insert(moving.to.clone());
+        claim.put(tx)?;
+    }
+    Ok(())
+}
+
+/// The claims on the copied volumes. Their services may have been removed since the tasks stopped.
+fn claims_on_source(view: &View, moving: &DataMove) -> Read<Vec<Claim>> {
+    let mut claims = Vec::new();
+    for volume in moving.volumes() {
+        claims.extend(Claim::on(view, volume)?);
+    }
+    claims.retain(|claim| claim.node == moving.from);
+    Ok(claims)
+}
+
+fn failure(view: &View, moving: &DataMove, group: &Group, now: Moment) -> Option<String> {
     let (from, to) = (hostname(view, &moving.from), hostname(view, &moving.to));
     let Some(target) = view.node(&moving.to).filter(|it| !is_down(it)) else {
         return Some(format!("{to} is down"));
@@ -97,11 +137,13 @@ fn failure(view: &View, moving: &DataMove, group: &Group, now: i64) -> Option<St
     match &moving.progress {
         Progress::Failed(why) => Some(why.clone()),
         Progress::Installed if moving.phase == Phase::Finishing => None,
-        _ if now >= moving.changed + SILENCE_TIMEOUT_SECONDS => {
+        _ if age(moving, now) >= SILENCE_TIMEOUT => {
             Some(format!("{from} does not report any progress"))
         }
         _ if moving.phase != Phase::Copying => group.source_obstacle(view),
-        _ if group.sources != moving.sources => Some("the mounts have changed".to_owned()),
+        _ if group.sources != moving.sources || !group.volumes().eq(moving.volumes()) => {
+            Some("the mounts have changed".to_owned())
+        }
         _ => group
             .source_obstacle(view)
             .or_else(|| Some(format!("{to}: {}", group.target_obstacle(view, target)?))),
@@ -130,7 +172,7 @@ fn is_restartable(task: &Task, group: &Group) -> bool {
 }
 
 /// The scheduler holds the new tasks back until the move is committed or has failed.
-fn replace_tasks(group: &Group, pass: &mut Pass<'_>) -> Result<(), TxError> {
+pub fn replace_tasks(group: &Group, pass: &mut Pass<'_>) -> Result<(), TxError> {
     for data in group.slots.values() {
         let live = data
             .tasks(pass.tx)
@@ -149,15 +191,8 @@ fn replace_tasks(group: &Group, pass: &mut Pass<'_>) -> Result<(), TxError> {
 }
 
 fn commit(tx: &mut Tx, moving: &DataMove, group: &Group) -> Result<(), TxError> {
-    // Their services may have been removed since the tasks stopped.
     let mut claims = group.claims.clone();
-    for volume in moving.volumes() {
-        claims.extend(
-            Claim::on(tx, volume)?
-                .into_iter()
-                .filter(|it| it.node == moving.from),
-        );
-    }
+    claims.extend(claims_on_source(tx, moving)?);
     for claim in claims
         .into_iter()
         .filter(|it| moving.sources.contains(&it.source))
@@ -198,29 +233,39 @@ fn switch(moving: &DataMove, group: &Group, pass: &mut Pass<'_>) -> Result<(), T
     Ok(())
 }
 
-fn retry(failed: DataMove, group: &Group, tx: &mut Tx) -> Result<Option<i64>, TxError> {
-    let now = tx.now().seconds;
-    let delay = RETRY_SECONDS << failed.failures.saturating_sub(1).min(16);
-    let due = failed.changed + delay.min(MAX_RETRY_SECONDS);
+fn retry(
+    failed: DataMove,
+    group: &Group,
+    pass: &mut Pass<'_>,
+) -> Result<Option<Duration>, TxError> {
     let is_requested = failed.is_requested && !failed.has_failed();
-    if !is_requested && !group.must_leave(tx) {
+    if !is_requested && !group.must_leave(pass.tx) {
         return Ok(None);
     }
-    if now < due && !failed.to.is_empty() {
-        return Ok(Some(due));
+    let delay = RETRY_DELAY * (1 << failed.failures.saturating_sub(1).min(16));
+    let left = delay
+        .min(MAX_RETRY_DELAY)
+        .saturating_sub(age(&failed, pass.now));
+    if !left.is_zero() && !failed.to.is_empty() {
+        failed.put(pass.tx)?;
+        return Ok(Some(left));
     }
-    let target = match is_requested {
-        true => Ok(failed.to.clone()),
-        false => group.choose_target(tx, &failed.to),
-    };
-    let mut next = group.new_move(target, now);
-    (next.is_requested, next.failures) = (is_requested, failed.failures);
-    if next.to.is_empty() {
-        (next.id, next.changed) = (failed.id, failed.changed);
+    let target = if is_requested {
+        Ok(failed.to.clone())
     } else {
-        failed.remove(tx)?;
+        group.choose_target(pass.tx, &failed.to)
+    };
+    let mut next = group.new_move(target, pass.tx.now().seconds);
+    next.is_requested = is_requested;
+    next.failures = failed.failures;
+    next.stops_tasks = failed.stops_tasks;
+    if next.to.is_empty() {
+        next.id = failed.id;
+        next.changed = failed.changed;
+    } else {
+        failed.remove(pass.tx)?;
         next.last_failure = failed.last_failure;
     }
-    next.put(tx)?;
-    Ok(Some(now + TARGET_CHECK_SECONDS))
+    next.put(pass.tx)?;
+    Ok(Some(TARGET_CHECK_PERIOD))
 }

@@ -33,10 +33,7 @@ impl Fixture {
             store,
             watch,
             stage: Orchestrator::default(),
-            now: Moment {
-                wall: SystemTime::UNIX_EPOCH,
-                monotonic: Duration::from_secs(1),
-            },
+            now: Moment::new(SystemTime::UNIX_EPOCH, Duration::from_secs(1)),
         };
         fixture
             .write(|tx| {

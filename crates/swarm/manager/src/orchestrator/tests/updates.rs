@@ -114,10 +114,7 @@ async fn a_job_looks_at_the_slots_that_ended_only() {
         store,
         watch,
         stage: Orchestrator::default(),
-        now: Moment {
-            wall: SystemTime::UNIX_EPOCH,
-            monotonic: Duration::from_secs(1),
-        },
+        now: Moment::new(SystemTime::UNIX_EPOCH, Duration::from_secs(1)),
     };
     let mut job = service();
     let spec = job.spec.get_or_insert_default();

@@ -137,16 +137,19 @@ pub fn advance(
     if service.update_status.is_none() {
         service = begin(pass, &service)?;
     }
-    if wait_for_copy(pass, &service)? {
+    let config = Config::of(&service);
+    if wait_for_copy(pass, &service, &config)? {
         return Ok((None, Vec::new(), None));
     }
-    let config = Config::of(&service);
     let mut progress = match progress.filter(|progress| progress.is_of(&service)) {
         Some(progress) => progress,
         None => UpdateProgress::resumed(&service, mode, &outdated, &config, pass),
     };
     progress.note_results(&service, seen, outdated.len(), pass, &config);
-    if progress.has_failed_too_often(&config) && fail(pass, &service, &config, &progress)? {
+    if progress.has_failed_too_often(&config) {
+        let task = progress.first_failed();
+        let reason = format!("due to failure or early termination of task {task}");
+        fail(pass, &service, &config, &reason)?;
         return Ok((None, Vec::new(), None));
     }
     progress.sort_slots(&service, seen, pass);
@@ -160,13 +163,18 @@ pub fn advance(
     Ok((Some(progress), started, wake))
 }
 
-/// Keeps the old task running while its volumes are copied. A failed copy pauses the update.
-fn wait_for_copy(pass: &mut Pass<'_>, service: &Service) -> Result<bool, TxError> {
-    let conversion = update_blocker(pass.tx, service);
-    let Some((why, has_failed)) =
-        conversion.or_else(|| data_moves::update_blocker(pass.tx, service))
-    else {
-        return Ok(false);
+/// Keeps the old task running while its volumes are copied. A failed conversion pauses the update, and a failed move fails it.
+fn wait_for_copy(pass: &mut Pass<'_>, service: &Service, config: &Config) -> Result<bool, TxError> {
+    let (why, has_failed) = match update_blocker(pass.tx, service) {
+        Some(conversion) => conversion,
+        None => match data_moves::update_blocker(pass.tx, service) {
+            Some((why, true)) => {
+                let reason = format!("because the new task cannot run where its data is: {why}");
+                return fail(pass, service, config, &reason).map(|()| true);
+            }
+            Some(moving) => moving,
+            None => return Ok(false),
+        },
     };
     pass.tx.edit_service(&service.id, |service| {
         let status = service.update_status.get_or_insert_default();
@@ -257,15 +265,13 @@ fn complete(pass: &mut Pass<'_>, service: &str) -> Result<(), TxError> {
     Ok(())
 }
 
-/// Applies the service's failure action. Returns true if the update ends with it.
+/// Rolls the update back if that is the service's failure action, and otherwise pauses it.
 fn fail(
     pass: &mut Pass<'_>,
     service: &Service,
     config: &Config,
-    progress: &UpdateProgress,
-) -> Result<bool, TxError> {
-    let task = progress.first_failed();
-    let reason = format!("due to failure or early termination of task {task}");
+    reason: &str,
+) -> Result<(), TxError> {
     let now = pass.now.timestamp();
     // The previous spec of a restart by schedule may be months old.
     let is_restart = service
@@ -314,5 +320,5 @@ fn fail(
             message,
         });
     })?;
-    Ok(true)
+    Ok(())
 }

@@ -63,6 +63,7 @@ fn content(modified: i64) -> Content {
 
 fn report_volume(sim: &Sim, node: &str, modified: i64) {
     let volume = NodeVolume {
+        is_awaited: false,
         volume: "data".into(),
         node: node.into(),
         content: content(modified),

@@ -108,10 +108,11 @@ fn a_task_that_no_other_node_may_run_stops_and_waits_as_in_docker() {
     let mut sim = database(|it| constrain(it, "node.id==n1"));
     sim.set_availability("n1", Drain);
     sim.settle();
-    assert_eq!((&*nodes(&sim, "db"), moves(&sim)), ("", vec![]));
+    assert_eq!(nodes(&sim, "db"), "");
+    assert!(located(&sim)[0].is_stopped);
     sim.set_availability("n1", Active);
     sim.settle();
-    assert_eq!(nodes(&sim, "db"), "n1");
+    assert_eq!((&*nodes(&sim, "db"), moves(&sim)), ("n1", vec![]));
 }
 
 #[test]

@@ -70,6 +70,7 @@ fn a_cache_and_a_volume_on_a_file_server_are_placed_as_in_docker() {
     for is_remote in [false, true] {
         let mut sim = swarm();
         let volume = NodeVolume {
+            is_awaited: false,
             volume: "data".into(),
             node: "n1".into(),
             content: Content {
@@ -278,5 +279,5 @@ fn a_volume_that_is_named_after_its_node_is_not_left_behind() {
     sim.set_availability(&first, Availability::Drain);
     sim.advance(MINUTE);
     assert_ne!(nodes(&sim, "db"), first);
-    assert_eq!(located(&sim)[0].left_on, [""; 0]);
+    assert_eq!(located(&sim), []);
 }

@@ -3,9 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use skep_manager::local_data::Inventory;
 use skep_manager::parts::slot;
 use skep_objects::swarmkit::node_spec::Availability;
 use skep_objects::swarmkit::{ServiceSpec, Task, TaskState, node_status};
+use skep_store::records::NamedRecord as _;
 
 use super::Sim;
 
@@ -88,7 +90,16 @@ impl Sim {
         self.write(|tx| {
             tx.edit_node(node, |node| {
                 node.status.get_or_insert_default().set_state(state)
-            })
+            })?;
+            // A node reports its volumes at the start of each session.
+            match Inventory::of(tx, node)?.filter(|_| state == node_status::State::Ready) {
+                Some(inventory) => Inventory {
+                    is_outdated: false,
+                    ..inventory
+                }
+                .put(tx),
+                None => Ok(()),
+            }
         });
     }
 

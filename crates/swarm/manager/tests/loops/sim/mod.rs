@@ -160,10 +160,7 @@ impl Sim {
 
     pub fn now(&self) -> Moment {
         let wall = SystemTime::UNIX_EPOCH + Duration::from_secs(1_000_000_000) + self.now;
-        Moment {
-            wall,
-            monotonic: self.now,
-        }
+        Moment::new(wall, self.now)
     }
 
     pub fn view(&self) -> View {

@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 
 use serde_json::Value;
 use skep_objects::extras::Extra;
+use skep_objects::local_data::MountPlace;
 
 use super::{line, words};
 use crate::cmd::objects::text;
@@ -75,7 +76,7 @@ pub(super) fn capabilities(out: &mut String, container: &Value) {
     }
 }
 
-pub(super) fn mounts(out: &mut String, container: &Value) {
+pub(super) fn mounts(out: &mut String, container: &Value, places: &[MountPlace]) {
     let mut mounts = elements(&container["Mounts"]).peekable();
     if mounts.peek().is_some() {
         line(out, "Mounts:");
@@ -85,6 +86,12 @@ pub(super) fn mounts(out: &mut String, container: &Value) {
         line(out, &format!("  Source:\t{}", text(mount, "/Source")));
         line(out, &format!("  ReadOnly:\t{}", mount["ReadOnly"] == true));
         line(out, &format!("  Type:\t\t{}", text(mount, "/Type")));
+        for place in places
+            .iter()
+            .filter(|place| mount["Target"] == place.target)
+        {
+            line(out, &format!("  Kind:\t\t{}", place.describe()));
+        }
     }
 }
 

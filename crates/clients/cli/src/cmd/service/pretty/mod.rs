@@ -5,6 +5,7 @@ mod container;
 use std::collections::BTreeMap;
 
 use serde_json::Value;
+use skep_objects::local_data::MountPlace;
 
 use self::container::{capabilities, container_lines, extras, files, health, mounts};
 use super::list::mode;
@@ -17,6 +18,7 @@ pub(super) fn describe(
     service: &Value,
     networks: &BTreeMap<String, String>,
     names: &str,
+    places: &[MountPlace],
 ) -> String {
     let mut out = String::new();
     let spec = &service["Spec"];
@@ -34,7 +36,7 @@ pub(super) fn describe(
     );
     extras(&mut out, container);
     capabilities(&mut out, container);
-    mounts(&mut out, container);
+    mounts(&mut out, container, places);
     files(&mut out, container);
     log_driver(&mut out, &template["LogDriver"]);
     resources(&mut out, &template["Resources"]);

@@ -9,7 +9,7 @@ use std::path::Path;
 
 use base64::Engine as _;
 use serde_json::{Value, json};
-use skep_objects::local_data::is_data_path;
+use skep_objects::local_data::kind::is_system_path;
 use skep_objects::project_files::{
     Entry, MAX_BYTES, MAX_DEPTH, MAX_ENTRIES, PREFIX, READ_ONLY_MODE, WRITABLE,
 };
@@ -102,7 +102,7 @@ pub(super) fn add(
         if source.contains("{{") || !stack.services.iter().any(is_user) {
             continue;
         }
-        if !is_data_path(source) {
+        if !source.starts_with('/') || is_system_path(source) {
             warnings.extend(system_path_warning(path));
             continue;
         }

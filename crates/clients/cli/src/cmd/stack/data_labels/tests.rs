@@ -1,6 +1,8 @@
 //! The labels that Compose files get.
 
-use skep_objects::local_data::parse_sources;
+use serde_json::json;
+use skep_objects::DATA_LABEL;
+use skep_objects::labels::data::parse_sources;
 
 use super::*;
 use crate::compose::{LoadOptions, convert, load};
@@ -21,10 +23,16 @@ fn stack(services: &[(&str, &str)]) -> Stack {
     convert(&load(&options).unwrap(), "s").unwrap()
 }
 
+/// Sets the labels as a manager derives them, and returns its warnings.
+fn add_labels(stack: &mut Stack, running: &[Value]) -> Vec<String> {
+    let project = project_of(stack, running).unwrap();
+    apply(stack, project.labels(&|_| Storage::Volume).unwrap())
+}
+
 #[track_caller]
 fn check(services: &[(&str, &str)], expected: &[&str], warnings: usize) {
     let mut stack = stack(services);
-    assert_eq!(list_sources(&mut stack, &Volumes::new()).len(), warnings);
+    assert_eq!(add_labels(&mut stack, &[]).len(), warnings);
     let dir = std::env::current_dir().unwrap();
     let listed = stack.services.iter().map(|it| {
         let sources = parse_sources(it["Labels"][DATA_LABEL].as_str().unwrap_or_default());
@@ -75,7 +83,8 @@ fn services_that_cannot_share_a_node_are_left_out() {
 
 #[test]
 fn only_a_new_single_replica_with_local_data_starts_to_wait_for_its_node() {
-    let labelled = json!({"Spec": {"Labels": {LOST_AFTER_LABEL: NEVER}}});
+    let labelled = json!({"Spec": {"Name": "s_s0", "Labels": {LOST_AFTER_LABEL: NEVER}}});
+    let unlabelled = json!({"Spec": {"Name": "s_s0"}});
     for (service, expected) in [
         (("vv:/v", ""), true),
         (("/srv:/v", ""), true),
@@ -84,9 +93,11 @@ fn only_a_new_single_replica_with_local_data_starts_to_wait_for_its_node() {
         (("vv:/v", "scale: 2"), false),
         (("vv:/v", "deploy: {mode: global}"), false),
     ] {
-        let spec = &stack(&[service]).services[0];
-        let waits = [None, Some(&labelled), Some(&Value::Null)]
-            .map(|it| waits_for_its_node(spec, it, &Volumes::new()));
+        let waits = [None, Some(&labelled), Some(&unlabelled)].map(|running| {
+            let mut stack = stack(&[service]);
+            add_labels(&mut stack, running.cloned().as_slice());
+            stack.services[0]["Labels"][LOST_AFTER_LABEL] == NEVER
+        });
         assert_eq!(waits, [expected, expected, false], "{service:?}");
     }
 }

@@ -8,6 +8,7 @@ use skep_objects::swarmkit::{Service, Task, TaskState};
 use skep_store::{TxError, View};
 
 use super::UpdateProgress;
+use crate::data_location::mounts::DataUse;
 use crate::data_location::slot::DataSlot;
 use crate::orchestrator::restart::{self, StartWindow};
 use crate::orchestrator::room::has_room;
@@ -123,7 +124,9 @@ impl UpdateProgress {
 /// Whether the new task needs the old one's node for its data or bound ports, and has no room beside it, as with a host port.
 fn is_in_the_way(old: &Task, new: &Task, view: &View) -> bool {
     let data = DataSlot::of_task(view, new);
-    let needs_node = data.is_some_and(|it| it.uses.iter().any(|it| it.is_created))
+    // On another node, the task would get an empty one.
+    let is_needed = |data: &DataUse| data.is_data() || data.is_created;
+    let needs_node = data.is_some_and(|slot| slot.uses.iter().any(is_needed))
         || !bound_ports::of(new.spec.as_deref()).is_empty();
     let Some(node) = view.node(&old.node_id).filter(|_| needs_node) else {
         return false;

@@ -1,9 +1,11 @@
 //! Reports slots that run without their data, moves, and volumes that exist on several nodes by accident.
 
+mod missing_data;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use skep_manager::local_data::{
-    Claim, DataMove, DataSlot, NodeVolume, describe, hostname, is_path, is_per_node, tasks_with,
+    Claim, DataMove, DataSlot, DataUse, NodeVolume, argument_for, describe, hostname, tasks_with,
 };
 use skep_objects::DATA_LABEL;
 use skep_objects::problems::{Level, Problem, Subject, list};
@@ -26,14 +28,12 @@ pub fn all(view: &View) -> Vec<Problem> {
         }
     }
     let claims = by_source.values().flatten();
-    let left = claims
-        .filter_map(|(slot, claim)| left_behind(view, slot, claim).or_else(|| lost(slot, claim)));
+    let left = claims.filter_map(|(slot, claim)| missing_data::of_claim(view, slot, claim));
     let moves = DataMove::all(view)
         .flatten()
         .filter_map(|it| of_move(view, &it));
     let splits = by_source
         .iter()
-        .filter(|(source, _)| !is_per_node(source))
         .filter_map(|(source, users)| split(source, users));
     // During a move, both nodes have the volume.
     let moving: BTreeSet<_> = DataMove::all(view)
@@ -53,35 +53,13 @@ pub fn of_task(view: &View, task: &Task) -> Option<String> {
     let claims = slot.claims(view).ok()?;
     let left = claims
         .iter()
-        .find_map(|(_, claim)| started_without(claim, &hosts_with_old_data(view, claim)));
+        .find_map(|(_, claim)| missing_data::started_without(view, &slot, claim));
     let moving = DataMove::of(view, &slot, &task.node_id).ok()?;
     let lines: Vec<_> = left
         .into_iter()
         .chain(moving.map(|it| it.status(view)))
         .collect();
     (!lines.is_empty()).then(|| lines.join("; "))
-}
-
-/// The hosts that the slot can return to. A removed one counts if it has joined again with the data.
-fn hosts_with_old_data<'a>(view: &View, claim: &'a Claim) -> Vec<&'a str> {
-    let has_data =
-        |node: &str| is_path(&claim.source) || NodeVolume::is_on(view, &claim.source, node);
-    let has_rejoined = |host: &str| {
-        let mut others = view.nodes().filter(|node| node.id != claim.node);
-        others.any(|node| hostname(view, &node.id) == host && has_data(&node.id))
-    };
-    let left_on = claim.left_on.iter();
-    let members = left_on.filter(|(node, host)| view.node(node).is_some() || has_rejoined(host));
-    members.map(|(_, host)| host.as_str()).collect()
-}
-
-fn started_without(claim: &Claim, hosts: &[&str]) -> Option<String> {
-    hosts.first()?;
-    let hosts = list(hosts.iter().copied());
-    Some(format!(
-        "started without {} on {hosts}",
-        describe(&claim.source)
-    ))
 }
 
 fn problem<'a>(
@@ -101,43 +79,6 @@ fn problem<'a>(
     }
 }
 
-fn left_behind(view: &View, slot: &DataSlot, claim: &Claim) -> Option<Problem> {
-    let hosts = hosts_with_old_data(view, claim);
-    let there = hosts.first()?;
-    let here = &claim.hostname;
-    let name = slot.name();
-    // Each of several replicas may have a volume that the others can replace.
-    let is_bad = slot.use_of(&claim.source)?.is_required || name == slot.service.name();
-    Some(Problem {
-        text: format!("{name} has {}", started_without(claim, &hosts)?),
-        why: format!("it uses another one on {here}"),
-        advice: format!(
-            "choose the data that counts: `skep service move --no-copy {name} {there}` returns to the old data, and \
-             `skep service move --no-copy {name} {here}` keeps the new. Neither deletes anything"
-        ),
-        ..problem(is_bad, format!("data of {name}: {}", claim.source), [slot])
-    })
-}
-
-/// For data that is only on removed nodes. It is a warning, because there is nothing left to choose.
-fn lost(slot: &DataSlot, claim: &Claim) -> Option<Problem> {
-    // A service that was created since then has lost nothing.
-    if slot.service.created_at()?.seconds > claim.since {
-        return None;
-    }
-    let hosts = Vec::from_iter(claim.left_on.values().map(String::as_str));
-    let here = &claim.hostname;
-    let name = slot.name();
-    Some(Problem {
-        text: format!("{name} has {}", started_without(claim, &hosts)?),
-        why: "that node was removed".to_owned(),
-        advice: format!(
-            "restore a backup if you need the data. `skep service move --no-copy {name} {here}` ends this warning"
-        ),
-        ..problem(false, format!("data of {name}: {}", claim.source), [slot])
-    })
-}
-
 fn of_move(view: &View, moving: &DataMove) -> Option<Problem> {
     let slots = moving.current_slots(view);
     let name = slots
@@ -149,20 +90,29 @@ fn of_move(view: &View, moving: &DataMove) -> Option<Problem> {
     if moving.phase != Phase::Failed && moving.failures > 0 {
         why = format!("{why}. The last attempt failed: {}", moving.last_failure);
     }
-    let cancel = match moving.is_requested {
-        true => format!("`skep service move {name} {from}` cancels the move"),
-        false => "undoing the drain or the constraint cancels the move".to_owned(),
+    let cancel = if moving.is_requested {
+        format!(
+            "`skep service move {name} {}` cancels the move",
+            argument_for(view, &moving.from)
+        )
+    } else {
+        "undoing the drain or the update cancels the move".to_owned()
     };
-    let advice = match moving.has_failed() {
-        true if moving.to.is_empty() => format!(
+    let advice = if !moving.has_failed() {
+        format!("keep {from} running until the move has ended")
+    } else if moving.to.is_empty() {
+        format!(
             "remove that cause, or stop the service, copy the data yourself and run \
              `skep service move --no-copy {name} NODE`; {cancel}"
-        ),
-        true => format!(
+        )
+    } else {
+        format!(
             "`skep service move {name} NODE` tries again, and with `--no-copy` uses whatever data NODE has; {cancel}"
-        ),
-        false => format!("keep {from} running until the move has ended"),
+        )
     };
+    if moving.stops_tasks {
+        why = format!("{why}. The drain has stopped the task");
+    }
     Some(Problem {
         text: format!("The data of {name} is still on {from}"),
         why,
@@ -185,7 +135,8 @@ fn split(source: &str, users: &[(DataSlot, Claim)]) -> Option<Problem> {
         .map(|(_, it)| (&it.node, &*it.hostname))
         .collect();
     let names: BTreeSet<_> = slots().map(|it| it.service.name()).collect();
-    let is_accident = names.len() > 1 && !source.starts_with('/') && slots().any(is_free);
+    let is_host_path = |slot: &DataSlot| slot.use_of(source).is_some_and(|data| data.is_host_path);
+    let is_accident = names.len() > 1 && !slots().all(is_host_path) && slots().any(is_free);
     (hosts.len() > 1 && (is_shared || is_accident)).then(|| Problem {
         text: format!("The tasks of {} do not share {}", list(names.into_iter()), describe(source)),
         why: format!("{} each have their own", list(hosts.into_values())),
@@ -199,8 +150,8 @@ fn split(source: &str, users: &[(DataSlot, Claim)]) -> Option<Problem> {
 
 /// A container that names a service's volume on another node gets a new one, as a host's backup job does after a drain.
 fn stray_volume(view: &View, source: &str, users: &[(DataSlot, Claim)]) -> Option<Problem> {
-    let is_required = |slot: &DataSlot| slot.use_of(source).is_some_and(|data| data.is_required);
-    let (slot, claim) = users.iter().find(|(slot, _)| is_required(slot))?;
+    let is_data = |slot: &DataSlot| slot.use_of(source).is_some_and(DataUse::is_data);
+    let (slot, claim) = users.iter().find(|(slot, _)| is_data(slot))?;
     let mut known = BTreeSet::new();
     for (_, claim) in users {
         known.insert(&claim.node);
