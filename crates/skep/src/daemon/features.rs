@@ -113,10 +113,13 @@ mod tests {
         {
             let expected = match Vec::from_iter(name.split([' ', '/']))[..] {
                 [_, "system" | "swarm" | "csi" | "v2", ..] => Admin,
+                // It changes nothing, and is a POST only because it has a body.
+                ["POST", "services", "data-labels"] => Viewer,
                 ["GET", kind, ..] if !matches!(kind, "distribution" | "backups") => Viewer,
                 _ => Operator,
             };
-            let changes = !name.starts_with("GET ") && !name.ends_with("/heartbeat");
+            let changes =
+                expected != Viewer && !name.starts_with("GET ") && !name.ends_with("/heartbeat");
             assert_eq!((role, audit.is_some()), (expected, changes), "{name}");
         }
     }

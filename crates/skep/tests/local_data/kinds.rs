@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::PathBuf;
 
-use skep_testkit::{Cluster, Host, images};
+use skep_testkit::{Cluster, ClusterBuilder, Host, images};
 
 use super::{
     HOST4, HOST5, await_containers, await_output, await_problem, await_stop, docker, skep,
@@ -19,9 +19,11 @@ const PROGRAM: [&str; 4] = [
 ];
 
 fn start() -> Cluster {
-    let cluster = Cluster::standard()
-        .start(env!("CARGO_BIN_EXE_skep"))
-        .unwrap();
+    start_with(Cluster::standard())
+}
+
+fn start_with(builder: ClusterBuilder) -> Cluster {
+    let cluster = builder.start(env!("CARGO_BIN_EXE_skep")).unwrap();
     for host in &cluster.hosts {
         host.docker_with_input(&["import", "-", "box"], &images::busybox().unwrap())
             .ok();
@@ -167,6 +169,20 @@ fn a_task_waits_for_a_vanished_volume_until_its_backup_is_restored() {
     with_repository(&cluster.hosts[HOST5], "restore");
     await_starts(&cluster.hosts[HOST5], "db", 2);
     await_no_problem(&cluster.hosts[0], "vanished");
+
+    // The same under a daemon that keeps running.
+    let host5 = &cluster.hosts[HOST5];
+    fs::remove_dir_all(directory_of(host5, "data")).unwrap();
+    docker(
+        host5,
+        &format!("kill {}", super::containers(host5, "db")[0]),
+    );
+    await_problem(
+        &cluster.hosts[0],
+        &["The volume data of db has vanished from host5"],
+    );
+    with_repository(host5, "restore");
+    await_starts(host5, "db", 2);
 }
 
 #[test]
@@ -258,4 +274,50 @@ fn a_compose_database_on_a_bind_volume_is_fixed_data() {
         assert!(refused.contains("is fixed data"), "{refused}");
     }
     assert_eq!(fs::read_to_string(disk.join("starts")).unwrap(), "start\n");
+
+    fs::write(
+        &file,
+        "services: {other: {image: box, command: sleep 1000}}",
+    )
+    .unwrap();
+    let warned = manager
+        .skep(&words(&format!("{deploy} --prune --dry-run")))
+        .stderr;
+    assert!(
+        warned.contains(&format!(
+            "removing shop_db leaves shop_data behind, which is fixed data on {node}"
+        )),
+        "{warned}"
+    );
+}
+
+#[test]
+fn a_preferred_directory_that_is_empty_on_the_next_node_is_reported() {
+    let cluster =
+        start_with(Cluster::standard().started_by(super::compose::start_with_own_project));
+    let manager = &cluster.hosts[0];
+    let (own, shared) = (cluster.dir().join("project"), cluster.dir().join("share"));
+    fs::create_dir(&shared).unwrap();
+    for (name, path) in [("db", &own), ("uploads", &shared)] {
+        create_on_host4(
+            &cluster,
+            name,
+            &format!("--mount type=bind,src={},dst=/d", path.display()),
+        );
+    }
+    skep(manager, "node update --availability drain host4");
+    await_starts(&cluster.hosts[HOST5], "uploads", 2);
+    await_problem(
+        manager,
+        &[&format!(
+            "db has started without directory {} on host4",
+            own.display()
+        )],
+    );
+    assert!(
+        !manager
+            .skep(&["swarm", "doctor"])
+            .stdout
+            .contains("uploads has started")
+    );
 }

@@ -101,11 +101,12 @@ pub mod support {
 pub mod local_data {
     pub use crate::data_location::claim::Claim;
     pub use crate::data_location::data_move::DataMove;
+    pub use crate::data_location::doubt::is_in_doubt;
     pub use crate::data_location::inventory::{Inventory, NodeVolume, PathSearch};
     pub use crate::data_location::left_behind::warnings as left_behind_warnings;
     pub use crate::data_location::mounts::{DataUse, storage_of_volume};
     pub use crate::data_location::names::{argument_for, describe, hostname, is_path};
-    pub use crate::data_location::search::{is_namesake, tasks_with};
+    pub use crate::data_location::search::{is_namesake, may_turn_up, tasks_with};
     pub use crate::data_location::slot::{DataSlot, single_writer_source};
     pub use crate::orchestrator::data_moves::places::{locate, mount_places, preview};
     pub use crate::orchestrator::data_moves::requests::begin;

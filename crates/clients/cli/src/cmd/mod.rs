@@ -14,6 +14,7 @@ mod label_warnings;
 mod listing;
 mod login;
 mod manager_support;
+mod mount_places;
 mod network;
 mod node;
 mod objects;

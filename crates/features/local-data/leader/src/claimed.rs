@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use skep_manager::local_data::{Claim, DataSlot, Inventory, is_path};
+use skep_manager::local_data::{Claim, DataSlot, Inventory, is_in_doubt, is_path};
 use skep_store::View;
 use skep_store::records::{Record as _, UnreadableRecord};
 
@@ -36,5 +36,7 @@ fn is_confirmed(view: &View, claim: &Claim) -> Result<bool, UnreadableRecord> {
     let Some(node) = view.node(&claim.node) else {
         return Ok(false);
     };
-    Ok(claim.vanished.is_none() && !Inventory::is_due(view, node)?)
+    let is_doubted =
+        DataSlot::of_claim(view, claim).is_some_and(|slot| is_in_doubt(view, &slot, claim));
+    Ok(claim.vanished.is_none() && !is_doubted && !Inventory::is_due(view, node)?)
 }

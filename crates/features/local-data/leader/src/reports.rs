@@ -159,6 +159,7 @@ fn end_claims(tx: &mut Tx, node: &str, volume: &str) -> Result<(), TxError> {
         } else {
             claim.left_on.remove(node);
             claim.abandoned_copies.remove(node);
+            claim.rival.take_if(|rival| rival == node);
             claim.put(tx)?;
         }
     }
@@ -268,10 +269,30 @@ fn answer(
     };
     search.pending.remove(node);
     search.answers.insert(node.to_owned(), content);
+    if content.is_some_and(|content| content.is_empty) {
+        note_empty_start(tx, node, path)?;
+    }
     // On shared storage the node sees what the slot itself has written since.
     let older = older_than_claims(tx, path, content)?;
     note_late_find(tx, node, path, older)?;
     search.put(tx)
+}
+
+/// A slot that has just come to this node finds nothing of what it wrote to the directory on its previous one.
+fn note_empty_start(tx: &mut Tx, node: &str, path: &str) -> Result<(), TxError> {
+    for mut claim in Claim::on(tx, path)? {
+        let previous = claim
+            .tentative
+            .as_ref()
+            .and_then(|tentative| tentative.previous.clone());
+        if let Some(previous) =
+            previous.filter(|previous| claim.node == node && previous.node != node)
+        {
+            claim.left_on.insert(previous.node, previous.hostname);
+            claim.put(tx)?;
+        }
+    }
+    Ok(())
 }
 
 /// Only the source finds its move.

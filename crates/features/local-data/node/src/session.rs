@@ -149,11 +149,17 @@ async fn send_change(
     name: String,
     content: Option<Content>,
 ) -> Result<(), Status> {
-    if context.reported.lock().get(&name) == content.as_ref() {
+    let known = context.reported.lock().get(&name).copied();
+    if known == content {
         return Ok(());
     }
-    if content.is_none() && has_vanished(context, &name).await? {
-        return send_inventory(context, channel).await;
+    if content.is_none() && has_lost_directory(context, &name).await? {
+        // An empty one has lost nothing, and a user may be replacing it by a link.
+        if known.is_some_and(|known| !known.is_empty) {
+            send_inventory(context, channel).await?;
+            recreate_directory(context, name).await?;
+        }
+        return Ok(());
     }
     let change = Report::Volume {
         name: name.clone(),
@@ -173,7 +179,14 @@ async fn send_change(
     Ok(())
 }
 
-async fn has_vanished(context: &Context, name: &str) -> Result<bool, Status> {
+/// Only after the managers know of the loss, so that no task takes the empty volume for its data.
+async fn recreate_directory(context: &Context, name: String) -> Result<(), Status> {
+    let volumes = context.engine.volumes().clone();
+    let recreated = spawn_blocking(move || volumes.recreate_directory(&name)).await;
+    recreated.map_err(internal)?.map_err(internal)
+}
+
+async fn has_lost_directory(context: &Context, name: &str) -> Result<bool, Status> {
     let volumes = context.engine.volumes().clone();
     let name = name.to_owned();
     let checked = spawn_blocking(move || content::has_lost_directory(&volumes, &name));

@@ -38,6 +38,10 @@ pub struct Claim {
     pub is_data: bool,
     /// When the node was found to lack the volume, although no operator had removed it.
     pub vanished: Option<i64>,
+    /// When the managers returned to an earlier state, unless a task has been placed since.
+    pub doubted: Option<i64>,
+    /// A node that was then found to have a newer copy. The slot waits until an operator chooses.
+    pub rival: Option<String>,
     /// The node on which the slot had lost the data before it was found on this one.
     pub lost_on: Option<String>,
     /// Counted only for a preferred mount.
@@ -128,8 +132,16 @@ impl Claim {
         self.began_empty = false;
         self.is_data = false;
         self.vanished = None;
+        self.doubted = None;
+        self.rival = None;
         self.tentative = None;
         self.failed_starts = FailedStarts::default();
+    }
+
+    /// Notes that the managers have returned to an earlier state, in which the data may have been elsewhere.
+    pub(super) fn doubt(&mut self, now: i64) {
+        self.doubted = Some(now);
+        self.abandoned_copies.clear();
     }
 
     /// Whether tasks with this one's spec have failed to start on the node too often.
@@ -161,6 +173,8 @@ impl Claim {
             restored: None,
             tentative: None,
             vanished: None,
+            doubted: None,
+            rival: None,
             lost_on: None,
             failed_starts: FailedStarts::default(),
             ..self

@@ -35,8 +35,8 @@ pub struct Inventory {
     pub is_outdated: bool,
 }
 
-/// A question to all nodes whether they have a path.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// A question to nodes whether they have a path.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PathSearch {
     pub id: String,
     pub path: String,

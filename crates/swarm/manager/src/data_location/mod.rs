@@ -2,21 +2,24 @@
 //!
 //! - [`mounts`] gathers the facts about a slot's mounts, and [`slot`] has those that are local.
 //! - [`claim`] stores their node, and [`inventory`] what the nodes have.
-//! - [`search`] finds data that a slot has no claim on yet.
+//! - [`search`] finds data that a slot has no claim on yet, once `reports` has no node to wait for.
 //! - [`placement`] tells the scheduler where a task has to run, and [`recording`] stores where it went.
 //! - [`data_move`] is the state of a move, which the orchestrator advances.
+//! - [`restore`] adapts these records to a backup, and [`doubt`] checks its claims against the nodes.
 //! - [`left_behind`] finds the data that a new spec no longer mounts.
 //!
 //! **Invariant.** The node of a claim on data changes only by a move, or together with a note of what is left behind.
 
 pub mod claim;
 pub mod data_move;
+pub mod doubt;
 pub mod inventory;
 pub mod left_behind;
 pub mod mounts;
 pub mod names;
 pub mod placement;
 pub mod recording;
+mod reports;
 pub mod restore;
 pub mod search;
 pub mod slot;

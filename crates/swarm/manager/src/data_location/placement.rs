@@ -4,8 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use prost_types::Timestamp;
-use skep_objects::capabilities::Capability;
-use skep_objects::ids::new_id;
 use skep_objects::swarmkit::node_spec::Availability;
 use skep_objects::swarmkit::{Node, Task, node_status::State};
 use skep_objects::timestamp::unix_nanos;
@@ -14,16 +12,14 @@ use skep_store::{StoreObject as _, Tx, TxError, View};
 
 use super::claim::Claim;
 use super::data_move::DataMove;
-use super::inventory::{Inventory, PathSearch};
+use super::doubt::{choice, find_rival, is_in_doubt};
 use super::mounts::DataUse;
-use super::names::{Read, describe, hostname, is_path};
+use super::names::{Read, describe};
+use super::reports::{time_after, updated_at, wait_for_reports};
 use super::search::{Found, find};
 use super::slot::{DataSlot, lost_after, own_lost_after};
 use crate::clock::Moment;
 use crate::volumes::replicated::state;
-
-/// How long a new task waits for nodes to say what they have. Data that they report later becomes a problem.
-const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Decision {
@@ -58,13 +54,29 @@ pub fn decide(
     is_allowed: &dyn Fn(&Node) -> bool,
     now: Moment,
 ) -> Result<Decision, TxError> {
-    if let Some(wait) = wait_for_reports(tx, slot, task, now)? {
-        return Ok(wait);
+    if let Some((why, time)) = wait_for_reports(tx, slot, task, now)? {
+        return Ok(Decision::Wait(why, time));
     }
     let (mut claims, mut hint) = (Vec::new(), None);
     for data in &slot.uses {
         match find(tx, slot, data, is_allowed, tx.now().seconds)? {
-            Found::Own(claim) => claims.push((false, data, claim)),
+            Found::Own(mut claim) => {
+                if data.is_data() && claim.rival.is_none() && is_in_doubt(tx, slot, &claim) {
+                    claim.rival = find_rival(tx, &claim)?;
+                    claim.put(tx)?;
+                }
+                if let Some(rival) = claim
+                    .rival
+                    .as_ref()
+                    .filter(|rival| tx.node(rival).is_some())
+                {
+                    return Ok(Decision::Wait(
+                        choice(tx, slot, &claim, rival),
+                        Duration::MAX,
+                    ));
+                }
+                claims.push((false, data, claim));
+            }
             Found::Existing(claim) => {
                 claim.put(tx)?;
                 claims.push((true, data, claim));
@@ -75,7 +87,7 @@ pub fn decide(
     }
     let first = claims
         .iter()
-        .min_by_key(|(is_new, data, _)| (!data.is_data(), *is_new));
+        .min_by_key(|(is_new, data, claim)| (!data.is_data(), claim.vanished.is_none(), *is_new));
     let Some((_, data, claim)) = first else {
         return Ok(hint.map_or(Decision::Anywhere, Decision::Try));
     };
@@ -166,111 +178,6 @@ pub fn last_placed<'a>(tasks: impl Iterator<Item = &'a Arc<Task>>) -> Option<&'a
     placed.max_by_key(|task| task.created_at().as_ref().map(unix_nanos))
 }
 
-/// A node that has never reported is waited for briefly. One whose report is outdated counts as down.
-fn wait_for_reports(
-    tx: &mut Tx,
-    slot: &DataSlot,
-    task: &Task,
-    now: Moment,
-) -> Result<Option<Decision>, TxError> {
-    let age = now.since(&task.created_at().unwrap_or_default());
-    let mut is_incomplete = false;
-    for data in &slot.uses {
-        if is_path(&data.source) {
-            is_incomplete |= awaits_search(tx, slot, data)?;
-            continue;
-        }
-        if !data.is_data() {
-            continue;
-        }
-        for node in silent_nodes(tx, slot, data)? {
-            is_incomplete = true;
-            let silence = now.since(&updated_at(node).unwrap_or_default());
-            let left = time_after(lost_after(tx, &slot.service, true), silence.min(age));
-            if !left.is_zero() && Inventory::of(tx, &node.id)?.is_some() {
-                let why = format!(
-                    "waiting for {} to report its volumes",
-                    hostname(tx, &node.id)
-                );
-                return Ok(Some(Decision::Wait(why, left)));
-            }
-        }
-    }
-    let left = REPORT_TIMEOUT.saturating_sub(age);
-    Ok((is_incomplete && !left.is_zero()).then(|| Decision::Wait(String::new(), left)))
-}
-
-/// The nodes that are up, may have the volume, and have yet to say so.
-fn silent_nodes<'a>(view: &'a View, slot: &DataSlot, data: &DataUse) -> Read<Vec<&'a Arc<Node>>> {
-    let own = own_node(view, slot, data)?;
-    let others = view.nodes().take_while(|_| own.is_none());
-    let mut silent = Vec::new();
-    for node in own.into_iter().chain(others.filter(is_up)) {
-        if Inventory::is_due(view, node)? {
-            silent.push(node);
-        }
-    }
-    Ok(silent)
-}
-
-/// The node of the slot's claim, if that is up and has the source.
-fn own_node<'a>(view: &'a View, slot: &DataSlot, data: &DataUse) -> Read<Option<&'a Arc<Node>>> {
-    let claim = slot.claim(view, &data.source)?;
-    let present = claim.filter(|claim| claim.vanished.is_none());
-    Ok(present
-        .and_then(|claim| view.node(&claim.node))
-        .filter(is_up))
-}
-
-fn is_up(node: &&Arc<Node>) -> bool {
-    state(node) != State::Down
-}
-
-fn updated_at(node: &Node) -> Option<Timestamp> {
-    node.meta.as_ref()?.updated_at
-}
-
-/// `never` stays `never`.
-fn time_after(limit: Duration, waited: Duration) -> Duration {
-    if limit == Duration::MAX {
-        return limit;
-    }
-    limit.saturating_sub(waited)
-}
-
-/// Whether a node that may have the path has yet to say so. Begins the search for it.
-fn awaits_search(tx: &mut Tx, slot: &DataSlot, data: &DataUse) -> Result<bool, TxError> {
-    let own = own_node(tx, slot, data)?;
-    let is_replacement = own.is_some() && slot.tasks(tx).any(|it| !it.node_id.is_empty());
-    if !data.is_created || is_replacement {
-        return Ok(false);
-    }
-    let now = tx.now().seconds;
-    let stored = PathSearch::of(tx, &data.source)?;
-    // The directory may have been moved between two deployments.
-    let deployed = slot.service.meta.as_ref().and_then(|it| it.created_at);
-    let oldest =
-        (now - PathSearch::VALID_SECONDS).max(deployed.unwrap_or_default().seconds.min(now));
-    let search = stored
-        .filter(|it| it.begun >= oldest)
-        .unwrap_or_else(|| PathSearch {
-            id: new_id(),
-            path: data.source.clone(),
-            begun: now,
-            pending: tx
-                .nodes()
-                .filter(|it| it.supports(Capability::LocalData))
-                .map(|it| it.id.clone())
-                .collect(),
-            answers: Default::default(),
-        });
-    search.put(tx)?;
-    Ok(search
-        .pending
-        .iter()
-        .any(|it| tx.node(it).filter(is_up).is_some()))
-}
-
 /// How much longer a task waits for data that has vanished, or whose node is down or was removed.
 fn time_left(
     view: &View,
@@ -342,7 +249,7 @@ fn without_data(
     let is_gone = claim.vanished.is_some() || view.node(&claim.node).is_none();
     if is_gone && is_volume {
         why = format!(
-            "{why}. If it has a backup: skep volume restore {}",
+            "{why}. If it has a backup: skep volume restore {} REPOSITORY",
             claim.source
         );
     }

@@ -1,13 +1,14 @@
 //! Stores in a slot's claims where its tasks run, and how they end.
 
 use skep_lease::replica_set::mounts;
+use skep_objects::ids::new_id;
 use skep_objects::local_data::storage::Storage;
 use skep_objects::swarmkit::{Task, TaskState};
 use skep_store::records::NamedRecord as _;
 use skep_store::{StoreObject as _, Tx, TxError, View};
 
 use super::claim::{Claim, FailedStarts, Tentative, has_never_run};
-use super::inventory::{Inventory, NodeVolume};
+use super::inventory::{Inventory, NodeVolume, PathSearch};
 use super::left_behind::dropped_by;
 use super::mounts::DataUse;
 use super::names::{Read, is_path};
@@ -32,6 +33,7 @@ fn note(tx: &mut Tx, slot: &DataSlot, data: &DataUse, task: &Task) -> Result<(),
         .tried;
     if let Some(previous) = &mut previous {
         previous.tentative = None;
+        previous.doubted = None;
         previous.is_data |= slot.keeps_as_data(data);
     }
     let mut claim = match &previous {
@@ -40,7 +42,10 @@ fn note(tx: &mut Tx, slot: &DataSlot, data: &DataUse, task: &Task) -> Result<(),
         }
         // A one-off task does not take its service along.
         Some(_) if task.service_id != slot.service.id => return Ok(()),
-        Some(previous) => claim_without_copy(tx, slot, data, previous, task),
+        Some(previous) => {
+            ask_whether_empty(tx, slot, data, node)?;
+            claim_without_copy(tx, slot, data, previous, task)
+        }
         None => claim_at_first_start(tx, slot, data, task)?,
     };
     let is_after_failures = previous
@@ -68,6 +73,29 @@ fn claim_at_first_start(tx: &Tx, slot: &DataSlot, data: &DataUse, task: &Task) -
         claim.replaces = dropped_by(tx, slot, task)?;
     }
     Ok(claim)
+}
+
+/// A preferred directory is taken to be shared storage. If the new node finds it empty, it is not, and that is reported.
+fn ask_whether_empty(
+    tx: &mut Tx,
+    slot: &DataSlot,
+    data: &DataUse,
+    node: &str,
+) -> Result<(), TxError> {
+    let is_only_writer = data.is_written && slot.name() == slot.service.name();
+    if data.is_data() || !is_path(&data.source) || !is_only_writer {
+        return Ok(());
+    }
+    let mut search = PathSearch::of(tx, &data.source)?.unwrap_or_else(|| PathSearch {
+        path: data.source.clone(),
+        // Too old for the scheduler, which needs the answers of all nodes.
+        begun: tx.now().seconds - PathSearch::VALID_SECONDS - 1,
+        ..PathSearch::default()
+    });
+    // A node answers each id once.
+    search.id = new_id();
+    search.pending.insert(node.to_owned());
+    search.put(tx)
 }
 
 /// The claim of a slot whose task gets none of the files that `previous` is about.

@@ -21,24 +21,24 @@ pub fn adapt(snapshot: &mut StoreSnapshot, now: i64) {
     });
     Claim::retain_in(snapshot, |it| {
         it.restored = (!nodes.contains(&it.node)).then_some(now);
-        it.abandoned_copies.clear();
+        it.doubt(now);
         true
     });
 }
 
-/// The same for the store of a forced new swarm. Each call changes at most `limit` records of each kind, and returns
+/// The same for the store of a swarm that was forced at the time `since`. Each call changes at most `limit` records of each kind, and returns
 /// whether none was left.
-pub fn adapt_stored(tx: &mut Tx, limit: usize) -> Result<bool, TxError> {
+pub fn adapt_stored(tx: &mut Tx, since: i64, limit: usize) -> Result<bool, TxError> {
     let moves = Vec::from_iter(DataMove::all(tx).flatten().take(limit));
     let searches = Vec::from_iter(PathSearch::all(tx).flatten().take(limit));
     let current = Inventory::all(tx)
         .flatten()
         .filter(|inventory| !inventory.is_outdated);
     let nodes = Vec::from_iter(current.map(|inventory| inventory.node).take(limit));
-    let marked = Claim::all(tx)
+    let trusted = Claim::all(tx)
         .flatten()
-        .filter(|claim| !claim.abandoned_copies.is_empty());
-    let claims = Vec::from_iter(marked.take(limit));
+        .filter(|claim| claim.doubted != Some(since));
+    let claims = Vec::from_iter(trusted.take(limit));
     let is_done = moves.is_empty() && searches.is_empty() && nodes.is_empty() && claims.is_empty();
     for moving in moves {
         moving.remove(tx)?;
@@ -50,7 +50,7 @@ pub fn adapt_stored(tx: &mut Tx, limit: usize) -> Result<bool, TxError> {
         Inventory::outdate(tx, &node)?;
     }
     for mut claim in claims {
-        claim.abandoned_copies.clear();
+        claim.doubt(since);
         claim.put(tx)?;
     }
     Ok(is_done)

@@ -9,7 +9,7 @@ use skep_objects::volume_moves::Content;
 use skep_store::{StoreObject as _, View};
 
 use super::claim::Claim;
-use super::inventory::{NodeVolume, PathSearch};
+use super::inventory::{Inventory, NodeVolume, PathSearch};
 use super::mounts::DataUse;
 use super::names::{Read, hostname, is_path};
 use super::slot::DataSlot;
@@ -130,6 +130,16 @@ fn successor(view: &View, claim: &Claim) -> Read<Option<String>> {
     Ok(is_complete.then_some(other))
 }
 
+/// Whether a vanished volume may still be found without an operator.
+pub fn may_turn_up(view: &View, claim: &Claim) -> Read<bool> {
+    for node in view.nodes().filter(|node| state(node) != State::Down) {
+        if Inventory::is_due(view, node)? {
+            return Ok(true);
+        }
+    }
+    Ok(successor(view, claim)?.is_some())
+}
+
 /// Whether what a node has under the name of a lost volume is another slot's own.
 pub fn is_namesake(view: &View, lost: &Claim, node: &str) -> Read<bool> {
     let has_lost_it_too =
@@ -149,7 +159,7 @@ pub fn is_namesake(view: &View, lost: &Claim, node: &str) -> Read<bool> {
 }
 
 /// What the nodes have of a source, without the leftovers of moves.
-fn copies(view: &View, source: &str) -> Read<BTreeMap<String, Content>> {
+pub(super) fn copies(view: &View, source: &str) -> Read<BTreeMap<String, Content>> {
     let volumes = NodeVolume::local(view, source)?.into_iter();
     let mut copies: BTreeMap<_, _> = volumes
         .map(|volume| (volume.node, volume.content))

@@ -1,6 +1,7 @@
 //! After `--force-new-cluster`, this manager's state may be older than what the nodes have done.
 
 use skep_objects::swarmkit::NodeRole;
+use skep_objects::timestamp::timestamp;
 use skep_store::{Store, TxError, UpdateError};
 
 use crate::data_location::restore::adapt_stored;
@@ -13,7 +14,11 @@ const MAX_RECORDS: usize = 20;
 /// Makes the managers ask the nodes before they place a task with data or promote a replica, as after a restore.
 /// `own_id` is this manager's node.
 pub async fn distrust_state(store: &Store, own_id: &str) -> Result<(), UpdateError<TxError>> {
-    while !store.update(|tx| adapt_stored(tx, MAX_RECORDS)).await? {}
+    let since = timestamp(store.now()).seconds;
+    while !store
+        .update(|tx| adapt_stored(tx, since, MAX_RECORDS))
+        .await?
+    {}
     let view = store.view();
     let able = view
         .nodes()

@@ -62,7 +62,7 @@ fn a_vanished_volume() {
             assert!(
                 swarm.data_problems()[0]
                     .advice
-                    .contains("`skep volume restore data`")
+                    .contains("`skep volume restore data REPOSITORY`")
             );
             let target = if is_restored_elsewhere {
                 other_than(node)
@@ -86,6 +86,27 @@ fn a_vanished_volume_whose_name_a_second_replica_has_used() {
         assert_eq!(node_of(swarm, "db.1"), None);
         node
     });
+}
+
+#[test]
+fn a_restore_that_has_forgotten_a_move_without_a_copy() {
+    for (index, keeps_newer) in [true, false].into_iter().enumerate() {
+        with_local_volumes(&WORKERS, |swarm| {
+            let first = deploy(swarm, &spec("db", 1, &["data"], &[]));
+            let backup = swarm.view();
+            swarm.move_service("db", other_than(first), true).unwrap();
+            swarm.run_for(SETTLE_SECONDS);
+            swarm.return_to(&backup, false);
+            swarm.run_for(350);
+            assert_eq!(containers(swarm, "db.1").len(), 2);
+            assert_eq!(problems(swarm), [""; 0]);
+            assert!(swarm.claimed_volumes(other_than(first)).contains("data"));
+            let [reason] = reasons(swarm, "db").try_into().unwrap();
+            run_advice(swarm, &advised_moves(&reason)[index], "").unwrap();
+            let all = containers(swarm, "db.1");
+            assert!(continues(all[usize::from(keeps_newer)], all[2]));
+        });
+    }
 }
 
 #[test]

@@ -189,3 +189,29 @@ fn a_jump_of_the_clock_does_not_end_the_wait_for_a_node() {
         assert!(node_of(swarm, "db.1").is_some());
     });
 }
+
+#[test]
+fn a_task_that_crashes_after_a_refused_constraint_restarts_with_its_data() {
+    with_local_volumes(&WORKERS, |swarm| {
+        let first = deploy(swarm, &spec("db", 1, &["data"], &[]));
+        change(swarm, "db", |spec| constrain(spec, "node.id==none"));
+        swarm.power_off(first);
+        swarm.power_on(first);
+        swarm.run_for(SETTLE_SECONDS);
+        assert_runs_with_its_data(swarm, "db.1");
+    });
+}
+
+#[test]
+fn a_task_waits_if_one_of_its_volumes_has_vanished() {
+    for lost in ["data", "wal"] {
+        with_local_volumes(&WORKERS, |swarm| {
+            let first = deploy(swarm, &spec("db", 1, &["data", "wal"], &[]));
+            change(swarm, "db", |spec| scale(spec, 0));
+            swarm.volumes_of(first).volumes.remove(lost).unwrap();
+            swarm.run_for(SETTLE_SECONDS);
+            change(swarm, "db", |spec| scale(spec, 1));
+            assert_eq!(node_of(swarm, "db.1"), None);
+        });
+    }
+}

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 use skep_client::{escape, url};
-use skep_objects::local_data::MountPlace;
 
 use super::domains;
 use super::pretty::describe;
+use crate::cmd::mount_places::mount_places;
 use crate::cmd::objects::{TemplateRules, inspect, text};
 use crate::context::Context;
 use crate::error::{CliError, join};
@@ -58,19 +58,6 @@ async fn find(context: &Context, name: &str) -> Result<Value, CliError> {
             true => CliError::new(format!("Error: no such service: {name}")),
             false => error,
         })
-}
-
-/// Empty under the name `docker`, whose output stays Docker's, and for a daemon that does not classify mounts.
-async fn mount_places(context: &Context, service: &Value) -> Vec<MountPlace> {
-    let mounts = &service["Spec"]["TaskTemplate"]["ContainerSpec"]["Mounts"];
-    if !crate::program::is_skep() || elements(mounts).next().is_none() {
-        return Vec::new();
-    }
-    let path = format!("/services/{}/mounts", text(service, "/ID"));
-    let answer = context.client.get(&path).await.ok();
-    answer
-        .and_then(|places| serde_json::from_value(places).ok())
-        .unwrap_or_default()
 }
 
 async fn pretty(context: &Context, matches: &Matches) -> Result<(), CliError> {

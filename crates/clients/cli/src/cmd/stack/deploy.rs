@@ -106,6 +106,9 @@ async fn check_and_deploy(
     };
     let is_release = (program::is_skep() || is_atomic)
         && release::check(context, name, stack, &running, &release).await?;
+    if prunes {
+        prune::warn_of_left_data(context, stack, &running).await;
+    }
     let built = build_images(context, builds, matches).await?;
     let with_auth = matches.flag("with-registry-auth");
     if matches.flag("dry-run") {

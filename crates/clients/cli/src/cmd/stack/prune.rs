@@ -5,9 +5,12 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use skep_objects::api::{network::Network, secret::Secret, service::Service};
 
+use super::data_labels::mounts;
 use super::of_stack;
 use super::remove::{list, sorted};
 use super::services::Deployment;
+use crate::cmd::mount_places::mount_places;
+use crate::cmd::objects::text;
 use crate::cmd::typed::decode;
 use crate::cmd::versions;
 use crate::compose::Stack;
@@ -30,6 +33,26 @@ pub(super) async fn services(context: &Context, name: &str, stack: &Stack) -> Re
         }
     }
     Ok(())
+}
+
+/// Names the data of the services that pruning removes, unless another service of the file mounts it.
+pub(super) async fn warn_of_left_data(context: &Context, stack: &Stack, running: &[Value]) {
+    let mounted = Vec::from_iter(stack.services.iter().flat_map(mounts));
+    for service in running {
+        let name = text(service, "/Spec/Name");
+        if stack.services.iter().any(|spec| spec["Name"] == name) {
+            continue;
+        }
+        for place in mount_places(context, service).await {
+            if place.kind.is_data() && mounted.iter().all(|mount| mount["Source"] != place.source) {
+                eprintln!(
+                    "WARNING: removing {name} leaves {} behind, which is {}",
+                    place.source,
+                    place.describe()
+                );
+            }
+        }
+    }
 }
 
 /// Removes versions of secrets and configs that are no longer used.

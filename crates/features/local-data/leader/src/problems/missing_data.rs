@@ -1,7 +1,9 @@
 //! Slots that wait for their data, or have started without it.
 
+use std::collections::BTreeSet;
+
 use skep_manager::local_data::{
-    Claim, DataSlot, NodeVolume, argument_for, describe, hostname, is_path,
+    Claim, DataSlot, Inventory, NodeVolume, argument_for, describe, hostname, is_path, may_turn_up,
 };
 use skep_objects::problems::{Problem, list};
 use skep_store::{StoreObject as _, View};
@@ -55,6 +57,9 @@ fn choose(view: &View, slot: &DataSlot, node: &str) -> String {
 
 fn vanished(view: &View, slot: &DataSlot, claim: &Claim) -> Option<Problem> {
     claim.vanished?;
+    if may_turn_up(view, claim).ok()? {
+        return None;
+    }
     let volume = &claim.source;
     Some(Problem {
         text: format!(
@@ -64,7 +69,7 @@ fn vanished(view: &View, slot: &DataSlot, claim: &Claim) -> Option<Problem> {
         ),
         why: "the node lacks it, and no `volume rm` was reported".to_owned(),
         advice: format!(
-            "bring it back, for example with `skep volume restore {volume}`. {} starts without it",
+            "bring it back, for example with `skep volume restore {volume} REPOSITORY`. {} starts without it",
             choose(view, slot, &claim.node)
         ),
         ..about(slot, claim, true)
@@ -79,12 +84,15 @@ fn nodes_with_old_data<'a>(view: &'a View, claim: &'a Claim) -> Vec<&'a str> {
     };
     let current_node = |(node, host): (&'a String, &String)| {
         if view.node(node).is_some() {
-            return has_data(node).then_some(node.as_str());
+            // dockerd and earlier releases report no volumes.
+            let is_unknown = matches!(Inventory::of(view, node), Ok(None));
+            return (is_unknown || has_data(node)).then_some(node.as_str());
         }
         let mut all = view.nodes().map(|node| node.id.as_str());
         all.find(|node| hostname(view, node) == host && has_data(node))
     };
-    claim.left_on.iter().filter_map(current_node).collect()
+    let nodes = BTreeSet::from_iter(claim.left_on.iter().filter_map(current_node));
+    nodes.into_iter().collect()
 }
 
 fn left_behind(view: &View, slot: &DataSlot, claim: &Claim) -> Option<Problem> {

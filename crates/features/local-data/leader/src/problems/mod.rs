@@ -5,7 +5,8 @@ mod missing_data;
 use std::collections::{BTreeMap, BTreeSet};
 
 use skep_manager::local_data::{
-    Claim, DataMove, DataSlot, DataUse, NodeVolume, argument_for, describe, hostname, tasks_with,
+    Claim, DataMove, DataSlot, DataUse, NodeVolume, argument_for, describe, hostname, is_in_doubt,
+    tasks_with,
 };
 use skep_objects::DATA_LABEL;
 use skep_objects::problems::{Level, Problem, Subject, list};
@@ -152,6 +153,10 @@ fn split(source: &str, users: &[(DataSlot, Claim)]) -> Option<Problem> {
 fn stray_volume(view: &View, source: &str, users: &[(DataSlot, Claim)]) -> Option<Problem> {
     let is_data = |slot: &DataSlot| slot.use_of(source).is_some_and(DataUse::is_data);
     let (slot, claim) = users.iter().find(|(slot, _)| is_data(slot))?;
+    // Then the other volume may be the data.
+    if claim.vanished.is_some() || claim.rival.is_some() || is_in_doubt(view, slot, claim) {
+        return None;
+    }
     let mut known = BTreeSet::new();
     for (_, claim) in users {
         known.insert(&claim.node);

@@ -47,7 +47,9 @@ fn misfit(view: &View, slot: &DataSlot, node: &Arc<Node>) -> Option<Exclusion> {
     let live = || slot.tasks(view).filter(|task| is_live(task));
     let is_outdated =
         |task: &Arc<Task>| task.node_id == *node.id && service::is_dirty(view, &slot.service, task);
-    if live().any(is_outdated) && !fits(view, slot, node) {
+    // While a failed update is paused, a task that ends is restarted with the new spec.
+    let is_updating = update::is_paused(&slot.service) || live().any(is_outdated);
+    if is_updating && !fits(view, slot, node) {
         return Some(Exclusion::Update);
     }
     if !meets_constraints(node, &service::task_spec(&slot.service)) {
