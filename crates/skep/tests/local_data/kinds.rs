@@ -298,6 +298,7 @@ fn a_preferred_directory_that_is_empty_on_the_next_node_is_reported() {
     let manager = &cluster.hosts[0];
     let (own, shared) = (cluster.dir().join("project"), cluster.dir().join("share"));
     fs::create_dir(&shared).unwrap();
+    fs::create_dir(cluster.hosts[HOST5].dir.join("project/lost+found")).unwrap();
     for (name, path) in [("db", &own), ("uploads", &shared)] {
         create_on_host4(
             &cluster,

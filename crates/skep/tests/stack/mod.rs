@@ -188,6 +188,7 @@ fn plan_first(site: &Site) {
         "create service s_db",
         "create service s_migrate",
         "create service s_web",
+        "       /scratch is not local",
     ];
     assert_eq!(plan.lines().collect::<Vec<_>>(), expected);
     assert_eq!(site.docker("service ls -q").ok(), "");

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use skep_manager::local_data::{
     Claim, DataMove, DataSlot, Inventory, NodeVolume, PathSearch, hostname, is_namesake, is_path,
-    tasks_with,
+    is_rival, tasks_with,
 };
 use skep_manager::support::ControlError;
 use skep_objects::local_data::storage::Storage;
@@ -64,6 +64,7 @@ async fn store_inventory(
     }
     let known = Inventory::of(&store.view(), node).map_err(TxError::from)?;
     let has_reported = known.is_some();
+    let was_away = known.as_ref().is_some_and(|known| known.is_outdated);
     let mut names = known.map(|it| it.volumes).unwrap_or_default();
     names.extend(volumes.keys().cloned());
     let mut updates = Vec::new();
@@ -74,6 +75,9 @@ async fn store_inventory(
                 // Newer files may be the slot's own, after a move that restored managers have forgotten.
                 let older = older_than_claims(tx, &name, content)?;
                 note_late_find(tx, node, &name, if has_reported { older } else { content })?;
+            }
+            if was_away {
+                note_late_rival(tx, node, &name, content)?;
             }
             if content.is_none() {
                 note_vanished(tx, node, &name)?;
@@ -272,10 +276,40 @@ fn answer(
     if content.is_some_and(|content| content.is_empty) {
         note_empty_start(tx, node, path)?;
     }
+    // Shared storage is as on the other nodes, or has what the slot has written since they answered.
+    let is_own = |content: &Content| {
+        let mut others = search.answers.iter().filter(|(other, _)| *other != node);
+        content.modified < search.begun && others.all(|(_, answer)| *answer != Some(*content))
+    };
+    note_late_rival(tx, node, path, content.filter(is_own))?;
     // On shared storage the node sees what the slot itself has written since.
     let older = older_than_claims(tx, path, content)?;
     note_late_find(tx, node, path, older)?;
     search.put(tx)
+}
+
+/// The node was down when restored managers compared the copies, and the slot has started without knowing of this one.
+fn note_late_rival(
+    tx: &mut Tx,
+    node: &str,
+    source: &str,
+    content: Option<Content>,
+) -> Result<(), TxError> {
+    for mut claim in Claim::on(tx, source)? {
+        if !claim.unasked.remove(node) {
+            continue;
+        }
+        // While the claim is doubted, the next placement compares them again.
+        if let Some(content) = content.filter(|_| claim.doubted.is_none())
+            && is_rival(tx, &claim, node, &content)?
+        {
+            claim
+                .left_on
+                .insert(node.to_owned(), hostname(tx, node).to_owned());
+        }
+        claim.put(tx)?;
+    }
+    Ok(())
 }
 
 /// A slot that has just come to this node finds nothing of what it wrote to the directory on its previous one.

@@ -34,10 +34,12 @@ fn read(path: &Path) -> io::Result<Content> {
     };
     if own.is_dir() {
         for entry in path.read_dir()?.take(MAX_ENTRIES) {
-            content.is_empty = false;
+            let entry = entry?;
+            // A new file system has it.
+            content.is_empty &= entry.file_name() == "lost+found";
             content.modified = content
                 .modified
-                .max(entry?.metadata().map_or(0, |it| it.ctime()));
+                .max(entry.metadata().map_or(0, |it| it.ctime()));
         }
     }
     Ok(content)

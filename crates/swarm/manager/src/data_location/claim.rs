@@ -25,7 +25,7 @@ pub struct Claim {
     pub node: String,
     /// For when the node is removed.
     pub hostname: String,
-    /// When the data came to the node or, if it has vanished, last changed there. In seconds since 1970.
+    /// When the data came to the node, was chosen there, or last changed before it vanished. In seconds since 1970.
     pub since: i64,
     /// The nodes with data that the slot has started without, with their host names.
     pub left_on: BTreeMap<String, String>,
@@ -40,8 +40,10 @@ pub struct Claim {
     pub vanished: Option<i64>,
     /// When the managers returned to an earlier state, unless a task has been placed since.
     pub doubted: Option<i64>,
-    /// A node that was then found to have a newer copy. The slot waits until an operator chooses.
+    /// A node that was then found to have a copy from after `since`. The slot waits until an operator chooses.
     pub rival: Option<String>,
+    /// The nodes that could not be asked for one, because they were down.
+    pub unasked: BTreeSet<String>,
     /// The node on which the slot had lost the data before it was found on this one.
     pub lost_on: Option<String>,
     /// Counted only for a preferred mount.
@@ -126,7 +128,8 @@ impl Claim {
     }
 
     /// Notes that an operator has chosen what this node has.
-    pub fn accept(&mut self) {
+    pub fn accept(&mut self, now: i64) {
+        self.since = now;
         self.left_on.clear();
         self.replaces.clear();
         self.began_empty = false;
@@ -134,6 +137,7 @@ impl Claim {
         self.vanished = None;
         self.doubted = None;
         self.rival = None;
+        self.unasked.clear();
         self.tentative = None;
         self.failed_starts = FailedStarts::default();
     }
@@ -166,6 +170,7 @@ impl Claim {
     pub fn at(mut self, view: &View, node: &str, now: i64) -> Self {
         self.left_on.remove(node);
         self.abandoned_copies.remove(node);
+        self.unasked.remove(node);
         Self {
             node: node.to_owned(),
             hostname: hostname(view, node).to_owned(),

@@ -1,12 +1,15 @@
 //! After a restore of the swarm, a claim may name a node that the slot has left since, without taking its data along.
 
-use skep_objects::swarmkit::{Task, TaskState};
+use skep_objects::local_data::storage::Storage;
+use skep_objects::swarmkit::{Task, TaskState, node_status::State};
+use skep_objects::volume_moves::Content;
 use skep_store::View;
 
 use super::claim::Claim;
 use super::names::{Read, argument_for, describe, hostname};
 use super::search::{copies, is_namesake};
 use super::slot::DataSlot;
+use crate::volumes::replicated::state;
 
 /// A node reports at once that a task of the backup no longer runs. One that ends later than this did run there.
 const CORRECTION_SECONDS: i64 = 60;
@@ -31,19 +34,34 @@ pub fn is_in_doubt(view: &View, slot: &DataSlot, claim: &Claim) -> bool {
         .any(|task| task.node_id == *claim.node && has_run_since(task))
 }
 
-/// The node whose copy has changed last, if that is not the claim's own.
-pub(super) fn find_rival(view: &View, claim: &Claim) -> Read<Option<String>> {
+/// Notes in the claim which node has a rival copy, and which nodes cannot say.
+pub(super) fn compare_copies(view: &View, claim: &mut Claim) -> Read<()> {
     let copies = copies(view, &claim.source)?;
     let Some(own) = copies.get(&claim.node) else {
-        return Ok(None);
+        return Ok(());
     };
-    let mut newest = (own.modified.max(claim.since), None);
+    let mut rivals = Vec::new();
     for (node, content) in &copies {
-        if content.modified > newest.0 && !content.is_empty && !is_namesake(view, claim, node)? {
-            newest = (content.modified, Some(node.clone()));
+        // Shared storage looks the same on all nodes.
+        if content != own && is_rival(view, claim, node, content)? {
+            rivals.push((content.modified, node));
         }
     }
-    Ok(newest.1)
+    claim.rival = rivals.into_iter().max().map(|(_, node)| node.clone());
+    let down = view
+        .nodes()
+        .filter(|node| state(node) == State::Down && node.id != claim.node);
+    claim.unasked = down.map(|node| node.id.clone()).collect();
+    Ok(())
+}
+
+/// Whether the slot may have written to what another node has, since it got the claim's node.
+pub fn is_rival(view: &View, claim: &Claim, node: &str, content: &Content) -> Read<bool> {
+    let is_on_disk = content.storage() == Storage::Volume;
+    Ok(is_on_disk
+        && !content.is_empty
+        && content.modified > claim.since
+        && !is_namesake(view, claim, node)?)
 }
 
 /// Why the slot's task waits, and how to end that.
@@ -56,7 +74,7 @@ pub(super) fn choice(view: &View, slot: &DataSlot, claim: &Claim, rival: &str) -
         )
     };
     format!(
-        "{} was on {} in the managers' restored state, but {} has a newer one. {} uses that, and {} the older",
+        "{} was on {} in the managers' restored state, but {} has one that has changed since. {} uses that, and {} the first",
         describe(&claim.source),
         claim.hostname,
         hostname(view, rival),

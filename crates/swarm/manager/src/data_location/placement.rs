@@ -12,7 +12,7 @@ use skep_store::{StoreObject as _, Tx, TxError, View};
 
 use super::claim::Claim;
 use super::data_move::DataMove;
-use super::doubt::{choice, find_rival, is_in_doubt};
+use super::doubt::{choice, compare_copies, is_in_doubt};
 use super::mounts::DataUse;
 use super::names::{Read, describe};
 use super::reports::{time_after, updated_at, wait_for_reports};
@@ -62,7 +62,7 @@ pub fn decide(
         match find(tx, slot, data, is_allowed, tx.now().seconds)? {
             Found::Own(mut claim) => {
                 if data.is_data() && claim.rival.is_none() && is_in_doubt(tx, slot, &claim) {
-                    claim.rival = find_rival(tx, &claim)?;
+                    compare_copies(tx, &mut claim)?;
                     claim.put(tx)?;
                 }
                 if let Some(rival) = claim

@@ -96,6 +96,14 @@ fn a_restore_that_has_forgotten_a_move_without_a_copy() {
             let backup = swarm.view();
             swarm.move_service("db", other_than(first), true).unwrap();
             swarm.run_for(SETTLE_SECONDS);
+            // A later change of the old copy proves nothing.
+            let now = swarm.now();
+            swarm
+                .volumes_of(first)
+                .volumes
+                .get_mut("data")
+                .unwrap()
+                .write("", now);
             swarm.return_to(&backup, false);
             swarm.run_for(350);
             assert_eq!(containers(swarm, "db.1").len(), 2);
@@ -107,6 +115,22 @@ fn a_restore_that_has_forgotten_a_move_without_a_copy() {
             assert!(continues(all[usize::from(keeps_newer)], all[2]));
         });
     }
+}
+
+#[test]
+fn a_copy_on_a_node_that_was_off_during_a_restore() {
+    check_moves("started without volume data", 2, |swarm| {
+        let other = other_than(deploy(swarm, &spec("db", 1, &["data"], &[])));
+        let backup = swarm.view();
+        swarm.move_service("db", other, true).unwrap();
+        swarm.run_for(SETTLE_SECONDS);
+        swarm.power_off(other);
+        swarm.return_to(&backup, false);
+        swarm.run_for(2 * SETTLE_SECONDS);
+        swarm.power_on(other);
+        swarm.run_for(SETTLE_SECONDS);
+        other
+    });
 }
 
 #[test]

@@ -79,8 +79,9 @@ fn vanished(view: &View, slot: &DataSlot, claim: &Claim) -> Option<Problem> {
 /// The nodes that the slot can return to. A removed one counts if its host has joined again with the data.
 fn nodes_with_old_data<'a>(view: &'a View, claim: &'a Claim) -> Vec<&'a str> {
     let has_data = |node: &str| {
-        node != claim.node
-            && (is_path(&claim.source) || NodeVolume::is_on(view, &claim.source, node))
+        let volume = NodeVolume::of(view, &claim.source, node).ok().flatten();
+        let has_files = volume.is_some_and(|volume| !volume.content.is_empty);
+        node != claim.node && (is_path(&claim.source) || has_files)
     };
     let current_node = |(node, host): (&'a String, &String)| {
         if view.node(node).is_some() {
@@ -104,7 +105,7 @@ fn left_behind(view: &View, slot: &DataSlot, claim: &Claim) -> Option<Problem> {
         text: format!("{name} has {}", started_without(view, slot, claim)?),
         why: format!("it uses another one on {}", claim.hostname),
         advice: format!(
-            "choose the data that counts: {} returns to the old data, and {} keeps the new. Neither deletes anything",
+            "choose the data that counts: {} returns to the old data if that node is up and active, and {} keeps the new. Neither deletes anything",
             choose(view, slot, there),
             choose(view, slot, &claim.node)
         ),

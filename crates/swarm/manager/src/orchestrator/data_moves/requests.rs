@@ -67,7 +67,7 @@ pub fn begin(tx: &mut Tx, service: &str, request: &MoveRequest) -> Result<(), Co
             return Err(refused("it is drained, or does not meet the constraints"));
         }
         for mut claim in group.claims.into_iter().filter(|_| request.no_copy) {
-            claim.accept();
+            claim.accept(tx.now().seconds);
             claim.put(tx)?;
         }
         return Ok(());

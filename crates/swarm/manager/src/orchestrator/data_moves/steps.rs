@@ -198,12 +198,13 @@ fn commit(tx: &mut Tx, moving: &DataMove, group: &Group) -> Result<(), TxError> 
         .filter(|it| moving.sources.contains(&it.source))
     {
         let former = (claim.node.clone(), claim.hostname.clone());
+        let had_vanished = claim.vanished.is_some();
         let mut claim = claim.at(tx, &moving.to, tx.now().seconds);
         if moving.skips_copy {
-            claim.accept();
+            claim.accept(tx.now().seconds);
             // The operator may have thought of only one of the volumes.
             let is_on = |node| NodeVolume::is_on(tx, &claim.source, node);
-            if is_on(&moving.from) && !is_on(&moving.to) {
+            if !had_vanished && is_on(&moving.from) && !is_on(&moving.to) {
                 claim.left_on.extend([former]);
             }
         }
