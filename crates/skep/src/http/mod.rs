@@ -1,6 +1,6 @@
 //! The Docker Engine API over HTTP.
 //!
-//! A request's version comes off its path, then [`route`] picks a feature's route, or a file by the first segment. That
+//! A request's version comes off its path, then `route` picks a feature's route, or a file by the first segment. That
 //! file matches method and path. Every refusal is an [`ApiError`].
 
 pub mod audit;

@@ -1,7 +1,7 @@
 //! `skep playground`: a swarm of several hosts on this machine, serving a web page.
 //!
 //! The hosts are network namespaces (see `skep-lab`). The page's image is this program itself. The
-//! process that the user starts only supervises ([`parent`]). Its child creates the hosts ([`hosts`]),
+//! process that the user starts only supervises (`parent`). Its child creates the hosts (`hosts`),
 //! so that everything is removed even if the child is killed.
 
 mod dashboard;
