@@ -259,3 +259,19 @@ fn a_rollback_gives_a_job_its_old_spec_and_does_not_run_it() {
         assert_eq!(container_of(&mut swarm.inspect().spec.unwrap()).image, "v1");
     });
 }
+
+#[test]
+fn a_jump_of_the_clock_does_not_time_a_release_out() {
+    for timeout_seconds in [None, Some(60)] {
+        simulate(None, |swarm| {
+            let options = Options {
+                timeout_seconds,
+                ..Options::default()
+            };
+            submit(swarm, "db=1 hook, web=1 needs:db", options).unwrap();
+            swarm.run_for(1);
+            swarm.shift_clocks([2 * 3600; 3]);
+            assert_eq!(states(swarm), [Succeeded]);
+        });
+    }
+}

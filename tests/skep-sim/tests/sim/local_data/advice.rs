@@ -108,6 +108,7 @@ fn a_restore_that_has_forgotten_a_move_without_a_copy() {
             swarm.run_for(350);
             assert_eq!(containers(swarm, "db.1").len(), 2);
             assert_eq!(problems(swarm), [""; 0]);
+            assert!(swarm.move_service("db", "w2", false).is_err());
             assert!(swarm.claimed_volumes(other_than(first)).contains("data"));
             let [reason] = reasons(swarm, "db").try_into().unwrap();
             run_advice(swarm, &advised_moves(&reason)[index], "").unwrap();

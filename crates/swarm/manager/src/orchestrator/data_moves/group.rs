@@ -154,11 +154,23 @@ impl Group {
     pub fn is_known(&self, view: &View) -> Read<bool> {
         let is_outdated =
             Inventory::of(view, &self.from)?.is_some_and(|inventory| inventory.is_outdated);
-        Ok(!is_outdated && self.vanished().is_none())
+        Ok(!is_outdated && self.doubt().is_none())
     }
 
-    fn vanished(&self) -> Option<&Claim> {
-        self.claims.iter().find(|claim| claim.vanished.is_some())
+    /// Why the node may not have the data.
+    fn doubt(&self) -> Option<String> {
+        self.claims.iter().find_map(|claim| {
+            let vanished = claim.vanished.map(|_| "has vanished");
+            let rival = claim
+                .rival
+                .as_ref()
+                .map(|_| "has changed on another node too");
+            Some(format!(
+                "{} {}",
+                describe(&claim.source),
+                vanished.or(rival)?
+            ))
+        })
     }
 
     /// Why the data cannot be copied to any node.
@@ -169,8 +181,8 @@ impl Group {
                 describe(&data.source)
             ));
         }
-        if let Some(claim) = self.vanished() {
-            return Some(format!("{} has vanished", describe(&claim.source)));
+        if let Some(doubt) = self.doubt() {
+            return Some(doubt);
         }
         if self.volumes().next().is_none() {
             return Some("it has only host paths, which are never copied".to_owned());
@@ -224,15 +236,15 @@ impl Group {
 
     /// Why the tasks cannot run on a node, or the data cannot be copied there.
     pub fn target_obstacle(&self, view: &View, node: &Arc<Node>) -> Option<String> {
-        let volumes = || self.volumes();
         let is_rival = |it: DataMove| {
             it.to == node.id
                 && it.from != self.from
                 && !matches!(it.phase, Phase::Failed | Phase::Committed)
-                && volumes().any(|name| it.sources.contains(name))
+                && self.volumes().any(|name| it.sources.contains(name))
         };
         let is_used = || {
-            volumes().any(|it| tasks_with(view, it, &node.id).next().is_some())
+            self.volumes()
+                .any(|it| tasks_with(view, it, &node.id).next().is_some())
                 || DataMove::all(view).any(|it| it.map_or(true, is_rival))
         };
         let can_receive = node.supports(Capability::LocalData)
@@ -241,7 +253,7 @@ impl Group {
             NodeVolume::storage_on(view, volume, &node.id)
                 .is_some_and(|storage| storage != Storage::Volume)
         };
-        let foreign = volumes().find(is_foreign);
+        let foreign = self.volumes().find(is_foreign);
         self.refusal(view, node)
             .or_else(|| {
                 foreign.map(|volume| format!("its volume {volume} is not in skep's own directory"))
