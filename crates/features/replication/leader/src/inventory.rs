@@ -23,8 +23,12 @@ pub(super) fn blocker(view: &View, id: &str) -> Option<String> {
         let state = volume.and_then(|it| read(it));
         state.is_some_and(|(it, _)| [it.primary(), it.standby()].contains(&Some(node)))
     };
-    let mut unheard = restored.nodes.iter().filter_map(|id| view.node(id));
-    let node = unheard.find(|it| nodes::state(it) != State::Down || has_lease(&it.id))?;
+    let is_former_manager = |id: &String| restored.former_managers.contains(id);
+    let unheard = restored.nodes.iter().filter_map(|id| view.node(id));
+    let awaited = unheard.filter(|node| {
+        nodes::state(node) != State::Down || has_lease(&node.id) && !is_former_manager(&node.id)
+    });
+    let node = awaited.min_by_key(|node| is_former_manager(&node.id))?;
     let host = nodes::host(node);
     Some(format!(
         "{host} has not connected since the swarm was restored, and may have newer data: bring it back, or make sure \

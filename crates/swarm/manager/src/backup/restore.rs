@@ -132,7 +132,15 @@ impl Restoration {
             .iter()
             .filter(|it| replicated::blocker(it).is_none());
         let nodes = able.map(|it| it.id.clone()).collect();
-        let stored = store.update(|tx| RestoredNodes { nodes }.store(tx)).await;
+        let stored = store
+            .update(|tx| {
+                RestoredNodes {
+                    nodes,
+                    ..RestoredNodes::default()
+                }
+                .store(tx)
+            })
+            .await;
         stored.map_err(|error| RestoreError::Write(error.to_string()))?;
         put(store, &all.clusters).await
     }

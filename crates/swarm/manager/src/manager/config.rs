@@ -61,6 +61,9 @@ pub enum ManagerError {
         /// The cause.
         source: std::io::Error,
     },
+    /// The state directory cannot be written.
+    #[error("record --force-new-cluster: {0}")]
+    Forced(std::io::Error),
     /// The key of the raft log is not available.
     #[error(transparent)]
     Key(#[from] keys::DekError),
@@ -73,7 +76,7 @@ impl ManagerError {
     /// The sort of failure.
     pub fn kind(&self) -> ErrorKind {
         match self {
-            Self::Listen { .. } | Self::Key(_) => ErrorKind::Internal,
+            Self::Listen { .. } | Self::Forced(_) | Self::Key(_) => ErrorKind::Internal,
             Self::Quorum(QuorumError::Join(_)) => ErrorKind::Unavailable,
             Self::Quorum(_) => ErrorKind::Internal,
         }

@@ -2,10 +2,7 @@
 //! it is deposed.
 
 use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -25,7 +22,7 @@ use crate::{
     dispatcher::{hosts::NetworkHosts, known_hosts::KnownHosts},
     leader::{
         Leader, LeaderParts, MembershipControl,
-        forced::distrust_state,
+        forced::{ForcedMarker, distrust_state},
         seed::{Founder, NewCluster, seed},
     },
     raft::Quorum,
@@ -58,8 +55,7 @@ pub struct Leadership {
     pub identity: NodeIdentity,
     pub availability: Availability,
     pub new_cluster: Option<NewCluster>,
-    /// `--force-new-cluster` has made a swarm of this manager's state, and the nodes are yet to be asked what it lacks.
-    pub is_forced: AtomicBool,
+    pub forced: ForcedMarker,
     pub parts: LeaderParts,
     pub control: ControlServer,
     pub plugins: Plugins,
@@ -168,9 +164,9 @@ impl Leadership {
         }
         loop {
             let seeded = async {
-                if self.is_forced.load(Ordering::Relaxed) {
+                if self.forced.is_set() {
                     distrust_state(&self.store, self.identity.node_id()).await?;
-                    self.is_forced.store(false, Ordering::Relaxed);
+                    self.forced.clear();
                 }
                 self.store
                     .update(|tx| seed(tx, &founder, self.new_cluster.as_ref()))

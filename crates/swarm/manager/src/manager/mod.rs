@@ -34,6 +34,7 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 pub use self::config::{ManagerConfig, ManagerError, ManagerExit};
 use crate::control::ControlServer;
 use crate::leader::LeaderParts;
+use crate::leader::forced::ForcedMarker;
 pub use crate::leader::seed::NewCluster;
 use crate::leader_part::LateStore;
 use crate::metrics::{self, Counters, MetricFamily};
@@ -83,6 +84,10 @@ impl Manager {
         let listen_addr = listener.local_addr().unwrap_or(config.listen_addr);
         let files = NodeFiles::new(&config.state_dir);
         let keys = keys::load_or_create(&files, config.kek.as_ref())?;
+        let forced = ForcedMarker::of(&config.state_dir);
+        if config.force_new_cluster {
+            forced.set().map_err(ManagerError::Forced)?;
+        }
         let dialer = listener.local_dialer();
         let quorum = Quorum::new(config.identity.clone(), Health::default());
         let (late, parts) = (
@@ -129,7 +134,7 @@ impl Manager {
             identity: config.identity,
             availability: config.availability,
             new_cluster: config.new_cluster,
-            is_forced: config.force_new_cluster.into(),
+            forced,
             parts,
             control: control.clone(),
             plugins: config.plugins,

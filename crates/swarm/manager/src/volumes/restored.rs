@@ -12,6 +12,9 @@ const NAME: &str = "skep-restored-nodes";
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct RestoredNodes {
     pub nodes: BTreeSet<String>,
+    /// Those of them whose loss has made `--force-new-cluster` necessary. One that is down is not waited for.
+    #[serde(default)]
+    pub former_managers: BTreeSet<String>,
 }
 
 impl Record for RestoredNodes {
