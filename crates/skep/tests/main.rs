@@ -33,6 +33,7 @@ mod placement;
 mod playground;
 mod plugins;
 mod production_stack;
+mod projects;
 mod proxy;
 mod quorum;
 mod recovery;

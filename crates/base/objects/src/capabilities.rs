@@ -27,13 +27,15 @@ pub enum Capability {
     RouteProtections,
     /// Time limits and pauses of schedules.
     ScheduleLimits,
+    /// Records of stacks, staged secrets, copied files and joined services.
+    Stacks,
     /// The volume option `sync`. It needs FUSE.
     SyncVolumes,
     /// The routes below `/system/upgrade`.
     Upgrade,
 }
 
-const NAMES: [(Capability, &str); 11] = [
+const NAMES: [(Capability, &str); 12] = [
     (Capability::AddedSubnets, "added-subnets"),
     (Capability::BoundPorts, "bound-ports"),
     (Capability::Compose, "compose"),
@@ -43,6 +45,7 @@ const NAMES: [(Capability, &str); 11] = [
     (Capability::Releases, "releases"),
     (Capability::RouteProtections, "route-protections"),
     (Capability::ScheduleLimits, "schedule-limits"),
+    (Capability::Stacks, "stacks"),
     (Capability::SyncVolumes, "sync-volumes"),
     (Capability::Upgrade, "upgrade"),
 ];
@@ -83,6 +86,7 @@ impl Capability {
             | Self::PendingLookups
             | Self::Releases
             | Self::ScheduleLimits
+            | Self::Stacks
             | Self::SyncVolumes => false,
         }
     }

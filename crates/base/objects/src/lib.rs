@@ -19,7 +19,8 @@
 //! - [`problems`]: what is wrong with a swarm.
 //! - [`project_files`]: files of a Compose project, packed into a secret.
 //! - [`project_snapshot`]: the label that replaces those files in a spec from Docker's CLI.
-//! - [`release`]: what the API takes and returns for releases of stacks.
+//! - [`copied_files`], [`joined_services`]: labels that give containers their stack's files, and other services' namespaces.
+//! - [`stack`], [`release`]: what the API takes and returns for stacks and their releases.
 //! - [`volume_moves`]: what managers and nodes tell each other about local volumes.
 //! - [`TaskRow`]: a task in a few words.
 //! - [`volume_notes`]: what managers write down beside a cluster volume.
@@ -32,6 +33,7 @@ pub mod backup_state;
 pub mod capabilities;
 mod commit;
 pub mod convert;
+pub mod copied_files;
 pub mod encoding;
 pub mod error_kind;
 pub mod explain;
@@ -41,6 +43,7 @@ pub mod go_pattern;
 pub mod history;
 pub mod ids;
 pub mod jobs;
+pub mod joined_services;
 pub mod kernel;
 pub mod labels;
 pub mod local_data;
@@ -56,6 +59,7 @@ pub mod secret_variables;
 pub mod service_image;
 mod shared;
 pub mod similar_word;
+pub mod stack;
 mod strategy;
 mod task;
 mod task_row;

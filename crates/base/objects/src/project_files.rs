@@ -5,12 +5,17 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, Read as _, Write as _};
+use std::path::PathBuf;
 
 use flate2::{Compression, read::GzDecoder, write::GzEncoder};
 use prost::Message as _;
 
+use crate::COPIED_FILES_LABEL;
 use crate::swarmkit::secret_reference::Target;
-use crate::swarmkit::{ContainerSpec, Mount, SecretReference, mount};
+use crate::swarmkit::task_status::RuntimeStatus;
+use crate::swarmkit::{
+    ContainerSpec, Mount, ProjectFilesState, SecretReference, ServiceSpec, Task, mount,
+};
 
 pub const PREFIX: &str = "project://";
 /// How the warning of a task begins whose node has kept other files.
@@ -45,6 +50,12 @@ pub struct Entry {
     pub data: Vec<u8>,
     #[prost(btree_map = "string, message", tag = "5")]
     pub children: BTreeMap<String, Entry>,
+    /// Git ignores it. Only a stack with `--files copy` sets it.
+    #[prost(bool, tag = "6")]
+    pub is_ignored: bool,
+    /// Git is known not to ignore it. In place, the node sets it by [`Entry::mark_tracked`].
+    #[prost(bool, tag = "7")]
+    pub is_tracked: bool,
 }
 
 impl Entry {
@@ -82,6 +93,19 @@ impl Entry {
         }
     }
 
+    /// `ignored` has paths below this entry. They are in a label of the secret, because other content would replace the tasks of
+    /// a stack of 0.2.0.
+    pub fn mark_tracked(&mut self, ignored: &[PathBuf]) {
+        let mut open = vec![(PathBuf::new(), self)];
+        while let Some((path, entry)) = open.pop() {
+            if !ignored.contains(&path) {
+                entry.is_tracked = true;
+                let children = entry.children.iter_mut();
+                open.extend(children.map(|(name, child)| (path.join(name), child)));
+            }
+        }
+    }
+
     fn has_valid_names(&self) -> bool {
         self.children.iter().all(|(name, child)| {
             !matches!(name.as_str(), "" | "." | "..")
@@ -98,14 +122,14 @@ pub fn mount_target(reference: &SecretReference) -> Option<&str> {
     file.name.strip_prefix(PREFIX)
 }
 
-/// Each with the reference to its project files, if it has any.
+/// Each with the reference to its project files, if it has any. [Copied](crate::copied_files) ones are left out.
 pub fn bind_mounts(
     spec: &ContainerSpec,
 ) -> impl Iterator<Item = (&Mount, Option<&SecretReference>)> {
-    let binds = spec
-        .mounts
-        .iter()
-        .filter(|it| it.r#type() == mount::Type::Bind);
+    let copied = crate::copied_files::of(spec);
+    let binds = spec.mounts.iter().filter(move |mount| {
+        mount.r#type() == mount::Type::Bind && !copied.contains_key(&mount.target)
+    });
     binds.map(|mount| {
         let target = Some(mount.target.as_str());
         (
@@ -130,6 +154,44 @@ pub fn set_flags(reference: &mut SecretReference, flags: u32) {
         && file.name.starts_with(PREFIX)
     {
         file.mode = READ_ONLY_MODE | flags;
+    }
+}
+
+/// Marks the files that a rollback from `undone` changes, so that nodes do not mount the edited project. The mark replaces
+/// every task, because even one that a failed update has not reached may have done so.
+pub fn mark_restored(spec: &mut ServiceSpec, undone: &ServiceSpec) {
+    let container = spec
+        .task
+        .as_mut()
+        .and_then(|task| task.container_spec_mut());
+    let in_place = container.filter(|own| !own.labels.contains_key(COPIED_FILES_LABEL));
+    let current = undone.container_spec().map_or(&[][..], |own| &own.secrets);
+    for reference in in_place.into_iter().flat_map(|own| &mut own.secrets) {
+        if !current.contains(reference) {
+            set_flags(reference, flags(reference) | RESTORED);
+        }
+    }
+}
+
+/// What the task's node has reported.
+#[must_use]
+pub fn state(task: &Task) -> ProjectFilesState {
+    let Some(status) = &task.status else {
+        return ProjectFilesState::AsDeployed;
+    };
+    match &status.runtime_status {
+        Some(RuntimeStatus::Container(container)) if container.project_files != 0 => {
+            container.project_files()
+        }
+        // Nodes of 0.2.0 have only these sentences.
+        _ if !status.err.contains(NOT_COPIED) => ProjectFilesState::AsDeployed,
+        _ if status
+            .err
+            .contains("a container has changed it since the rollback") =>
+        {
+            ProjectFilesState::Conflict
+        }
+        _ => ProjectFilesState::Kept,
     }
 }
 

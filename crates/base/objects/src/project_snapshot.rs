@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::PROJECT_SNAPSHOT_LABEL;
-use crate::project_files::{WRITABLE, bind_mounts, flags};
+use crate::project_files::{WRITABLE, bind_mounts, flags, mark_restored};
 use crate::swarmkit::{ContainerSpec, Mount, ServiceSpec};
 
 /// The value of [`PROJECT_SNAPSHOT_LABEL`], as JSON.
@@ -116,6 +116,9 @@ pub fn set_restored(spec: &mut ServiceSpec, is_restored: bool) {
 pub fn rolled_back(mut previous: ServiceSpec, undone: Option<&ServiceSpec>) -> ServiceSpec {
     if undone.and_then(ProjectSnapshot::of).is_none() {
         set_restored(&mut previous, true);
+    }
+    if let Some(undone) = undone {
+        mark_restored(&mut previous, undone);
     }
     previous
 }

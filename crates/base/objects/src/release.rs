@@ -1,9 +1,11 @@
 //! The API's types for releases of stacks: what the routes below `/stacks` take and return.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+
+use crate::stack::Stack;
 
 /// How long a release may make no progress, unless it has a timeout of its own.
 pub const PROGRESS_TIMEOUT_SECONDS: u32 = 300;
@@ -35,6 +37,42 @@ pub struct ReleaseRequest {
     pub networks: Vec<Value>,
     pub secrets: Vec<Value>,
     pub configs: Vec<Value>,
+    /// `None` for a change of only some services, such as a secret's rotation.
+    pub stack: Option<StackRequest>,
+}
+
+/// What a deployment has besides its services.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct StackRequest {
+    /// As the survey has returned it.
+    pub record: Stack,
+    /// The stack files as they are written, without the values of their variables.
+    pub source: String,
+    /// The ids of all secrets and configs of the file, also of those that no container mounts.
+    pub objects: BTreeSet<String>,
+    /// Those of them that the client has created for this release. They are removed if it is undone.
+    pub created: BTreeSet<String>,
+}
+
+/// The source may have the content of secrets.
+impl std::fmt::Debug for StackRequest {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.record.fmt(f)
+    }
+}
+
+/// Who has asked for a release, and why, as the client says it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct Origin {
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub user: String,
+    /// Ends with `-dirty` if tracked files differ from it.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub commit: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub message: String,
 }
 
 #[expect(missing_debug_implementations, reason = "it has secrets")]
@@ -60,6 +98,11 @@ pub struct Options {
     pub atomic: bool,
     /// For the whole release.
     pub timeout_seconds: Option<u32>,
+    pub origin: Origin,
+    /// It is refused with status 409 while another release runs, instead of superseding that.
+    pub queue: bool,
+    /// Its result is sent to the alert channels.
+    pub notify: bool,
 }
 
 /// The body of `POST /stacks/{name}/rollback`.
@@ -70,6 +113,10 @@ pub struct RollbackRequest {
     /// By default the last good release.
     pub release: Option<u64>,
     pub timeout_seconds: Option<u32>,
+    pub origin: Origin,
+    pub notify: bool,
+    /// The stack keeps the current versions of its secrets.
+    pub keep_secrets: bool,
 }
 
 /// The answer to a release, a check or a rollback.
@@ -97,8 +144,35 @@ pub struct Release {
     pub log: Vec<String>,
     /// Why it has not succeeded: the service and the cause, and then the task's last lines.
     pub error: String,
+    /// Of tasks that run without the project files that it has deployed.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
     /// The release that has undone it.
     pub rolled_back_by: Option<u64>,
+    #[serde(flatten)]
+    pub origin: Origin,
+}
+
+impl Release {
+    /// `release 4 by USER (COMMIT, "MESSAGE")`, with the parts that it has.
+    #[must_use]
+    pub fn title(&self) -> String {
+        let Origin {
+            user,
+            commit,
+            message,
+        } = &self.origin;
+        let mut title = format!("release {}", self.number);
+        if !user.is_empty() {
+            title += &format!(" by {user}");
+        }
+        let mut details = Vec::from_iter((!commit.is_empty()).then(|| commit.clone()));
+        details.extend((!message.is_empty()).then(|| format!("{message:?}")));
+        if !details.is_empty() {
+            title += &format!(" ({})", details.join(", "));
+        }
+        title.replace(char::is_control, " ")
+    }
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]

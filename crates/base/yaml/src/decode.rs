@@ -159,7 +159,9 @@ fn text_bytes(node: &Node) -> usize {
 }
 
 fn is_merge(key: &Node) -> bool {
-    matches!(&key.content, Content::Plain(text) if text == "<<" && key.tag.is_none())
+    let tag = key.tag.as_deref();
+    let may_merge = tag.is_none_or(|tag| tag == "tag:yaml.org,2002:merge");
+    may_merge && matches!(&key.content, Content::Plain(text) if text == "<<")
 }
 
 /// The key as it is written, also if it looks like a number or a flag.

@@ -309,7 +309,12 @@ impl PageRequest {
             }
         }
         self.audit(&format!("deployed the stack {}", stack.name), DONE);
-        Ok(stack::deploy(client.another(), stack, config.clone()))
+        Ok(stack::deploy(
+            client.another(),
+            stack,
+            config.clone(),
+            self.identity.name.clone(),
+        ))
     }
 
     async fn remove_stack(self, stack: StackRequest) -> RouteResult {

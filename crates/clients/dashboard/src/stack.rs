@@ -47,6 +47,7 @@ impl StackRequest {
             authors_config_dir: config.clone(),
             prunes: self.prune,
             is_atomic: self.atomic,
+            user: String::new(),
         }
     }
 }
@@ -145,9 +146,17 @@ fn answer(result: Result<serde_json::Value, CliError>) -> Response {
 }
 
 /// Deploys it; each line of the answer is a JSON object: `say`, at the end `done` or `error`.
-pub(crate) fn deploy(client: Client, request: StackRequest, config: CallerConfig) -> Response {
+pub(crate) fn deploy(
+    client: Client,
+    request: StackRequest,
+    config: CallerConfig,
+    user: String,
+) -> Response {
     let (sender, receiver) = unbounded_channel();
-    let text = request.text(&config);
+    let text = StackText {
+        user,
+        ..request.text(&config)
+    };
     // It runs to completion, even if the page is closed meanwhile.
     let work = skep_async::spawn(async move {
         text.deploy(client.another(), sender).await?;

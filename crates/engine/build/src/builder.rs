@@ -171,18 +171,18 @@ impl Builder {
         let ignore = reporter.internal(".dockerignore", "[internal] load .dockerignore");
         let ignored = ignore.finish(definition.ignored)?;
         let name = names.split(',').find_map(|it| Reference::parse(it).ok());
-        let series = name.map(|it| {
-            format!(
-                "{} {} {:?}",
-                it.canonical_name(),
-                options.file,
-                options.target
-            )
-        });
+        // Without the tag, which may be another one for each build.
+        let repository = name.map(|name| name.canonical_name());
+        let folder_key = format!(
+            "{}\0{}",
+            client.shared_key(),
+            repository.as_deref().unwrap_or_default()
+        );
+        let series = repository.map(|name| format!("{name} {} {:?}", options.file, options.target));
         Ok(Execution {
             engine: self.engine.clone(),
             cache: self.cache.clone(),
-            folder_key: format!("{}\0{names}", client.shared_key()),
+            folder_key,
             series,
             client,
             reporter,

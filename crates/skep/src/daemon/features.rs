@@ -115,6 +115,8 @@ mod tests {
                 [_, "system" | "swarm" | "csi" | "v2", ..] => Admin,
                 // It changes nothing, and is a POST only because it has a body.
                 ["POST", "services", "data-labels"] => Viewer,
+                // A stack file may have the content of secrets.
+                ["GET", "stacks", _, "source"] => Operator,
                 ["GET", kind, ..] if !matches!(kind, "distribution" | "backups") => Viewer,
                 _ => Operator,
             };

@@ -13,7 +13,7 @@ use super::{
 
 /// Starts the daemon in a mount namespace where the lab's folder `project` is the host's own folder of that name.
 /// A second daemon would not see the mounts of the first.
-pub(super) fn start_with_own_project(host: &mut Host, flags: &[&str]) -> anyhow::Result<()> {
+pub fn start_with_own_project(host: &mut Host, flags: &[&str]) -> anyhow::Result<()> {
     let (own, shared) = (host.dir.join("project"), host.dir.with_file_name("project"));
     fs::create_dir_all(&own)?;
     fs::create_dir_all(&shared)?;

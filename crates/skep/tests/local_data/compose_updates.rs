@@ -84,7 +84,7 @@ fn a_project_in_docker_s_format_keeps_its_data_and_gets_its_files() {
         let text = SCALED_PROJECT.replace("IMAGE", IMAGE);
         fs::write(&file, text.replace("REVISION", revision)).unwrap();
         fs::write(project.join("conf"), revision).unwrap();
-        skep(manager, &line("shop"));
+        skep(manager, &line("--files in-place shop"));
         skep(
             manager,
             &format!("service exec shop_db touch /declared/{revision}"),
@@ -99,7 +99,12 @@ fn a_project_in_docker_s_format_keeps_its_data_and_gets_its_files() {
     for setting in ["replicas: 2", "update_config: {delay: 1s}"] {
         let text = fs::read_to_string(&file).unwrap();
         fs::write(&file, text.replace("replicas: 2", setting)).unwrap();
-        let second = line("staging");
+        let is_project = setting.starts_with("replicas");
+        let second = line(if is_project {
+            "--files in-place staging"
+        } else {
+            "staging"
+        });
         let refusal = manager.skep(&Vec::from_iter(second.split(' '))).refused();
         assert!(refusal.contains("the data of shop_web"), "{refusal}");
     }

@@ -20,6 +20,7 @@ use serde_json::json;
 use skep_testkit::database::{self, IMAGE, Writers};
 use skep_testkit::{Cluster, ClusterBuilder, Host, Output, eventually};
 
+pub use self::compose::start_with_own_project;
 use crate::command_line::words;
 
 /// The indices of the two workers.

@@ -8,6 +8,7 @@ use skep_testkit::{Cluster, Host, Output, eventually};
 
 use super::compose::start_with_own_project;
 use super::{containers, docker, skep};
+use crate::command_line::words;
 
 const FILE: &str = "version: '2.4'
 services:
@@ -29,7 +30,16 @@ services:
 ";
 
 #[test]
-fn project_files_roll_out_and_written_data_stays() {
+fn project_files_roll_out_and_written_data_stays_in_place() {
+    roll_out("in-place", "project/state");
+}
+
+#[test]
+fn project_files_roll_out_and_written_data_stays_in_a_copy() {
+    roll_out("copy", "./state stays as it is");
+}
+
+fn roll_out(files: &str, warning: &str) {
     let builder = Cluster::standard().started_by(start_with_own_project);
     let cluster = builder.start(env!("CARGO_BIN_EXE_skep")).unwrap();
     database::import(&cluster).unwrap();
@@ -48,7 +58,10 @@ fn project_files_roll_out_and_written_data_stays() {
         fs::write(project.join("state"), state).unwrap();
         skep(
             manager,
-            &format!("stack deploy --detach=false -c {} shop", file.display()),
+            &format!(
+                "stack deploy --detach=false --files {files} -c {} shop",
+                file.display()
+            ),
         );
     };
     let await_app = |expected: &str| {
@@ -70,7 +83,7 @@ fn project_files_roll_out_and_written_data_stays() {
         manager,
         "service ps --no-trunc --format {{.Error}} shop_app",
     );
-    assert!(errors.contains("project/state"), "{errors}");
+    assert!(errors.contains(warning), "{errors}");
     deploy(2, "replaced");
     assert_eq!(await_app("12 12 {{ title }}").1, id);
 
@@ -129,7 +142,9 @@ pub(super) fn deploy_with_conf(
     );
     let file = project.join("compose.yml").display().to_string();
     fs::write(&file, text).unwrap();
-    cluster.hosts[0].skep(&["stack", "deploy", "--detach=false", "-c", &file, "shop"])
+    cluster.hosts[0].skep(&words(&format!(
+        "stack deploy --detach=false --files in-place -c {file} shop"
+    )))
 }
 
 pub(super) fn in_app(host: &Host, script: &str) -> Output {

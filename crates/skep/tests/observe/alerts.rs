@@ -107,3 +107,37 @@ fn a_lost_quorum_is_sent_once_and_so_is_its_return() {
     let mail = await_mail(&cluster.hosts[3], "the quorum at host1 is resolved");
     assert_eq!(mail.matches("has lost the quorum").count(), 1, "{mail}");
 }
+
+#[test]
+fn the_result_of_a_release_is_sent_once_if_the_user_asks_for_it() {
+    let cluster = Cluster::standard()
+        .start(env!("CARGO_BIN_EXE_skep"))
+        .unwrap();
+    let (client, server) = (&cluster.hosts[1], &cluster.hosts[3]);
+    let file = cluster.dir().join("stack.yml");
+    std::fs::write(&file, "services: {a: {image: 'none.invalid/a', scale: 0}}").unwrap();
+    let deploy = |flags: &str| {
+        let line = format!(
+            "stack deploy --detach=false --resolve-image never {flags} -c {} shop",
+            file.display()
+        );
+        client.skep(&words(&line))
+    };
+    assert!(
+        deploy("--notify")
+            .refused()
+            .contains("needs an alert channel")
+    );
+    let _server = start_server(server);
+    send_to(client, "smtp+insecure", server);
+    for flags in ["-m quiet", "--notify -m first", "--notify -m second"] {
+        deploy(flags).ok();
+    }
+    let mail = await_mail(server, "\"second\") has succeeded");
+    assert_eq!(
+        mail.matches("\"first\") has succeeded").count(),
+        1,
+        "{mail}"
+    );
+    assert!(!mail.contains("quiet"), "{mail}");
+}

@@ -13,7 +13,12 @@ use crate::released::{RELEASES, tar};
 
 const NEWEST_RELEASE: &str = "e76a3f7f";
 /// The kinds that were added since. The next release has to record them.
-const UNRELEASED: &[&str] = &["skep.pending-lookup"];
+const UNRELEASED: &[&str] = &[
+    "skep.notice",
+    "skep.pending-lookup",
+    "skep.stack",
+    "skep.stack-source",
+];
 
 #[test]
 fn every_kind_of_record_is_in_an_archive_or_unreleased() {

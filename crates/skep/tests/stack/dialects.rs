@@ -66,6 +66,8 @@ fn a_running_stack_keeps_its_values_whichever_command_deploys_it() {
     by_link("s.yml").ok();
     assert_eq!(variables(), "[PW=third]");
 
+    // Without a record, the running values decide.
+    site.docker("stack rm --detach=false s").ok();
     site.write("a.env", "PW=plain\n");
     site.write(
         "s.yml",

@@ -38,6 +38,15 @@ async fn read_log(program: &dyn Program, task: &str) -> Result<String, CliError>
         .replace(|it: char| it.is_control() && !matches!(it, '\n' | '\t'), ""))
 }
 
+/// The store does not have the value of a secret from a driver.
+pub fn can_be_masked(view: &View, task: &Task) -> bool {
+    let containers = task.spec.iter().filter_map(|it| it.container_spec());
+    containers.flat_map(|it| &it.secrets).all(|it| {
+        let spec = view.secret(&it.secret_id).and_then(|it| it.spec.as_ref());
+        spec.is_some_and(|it| !it.data.is_empty())
+    })
+}
+
 /// The task's output without the lines of its secrets.
 pub fn mask_secrets(view: &View, task: &Task, output: &str) -> String {
     /// A shorter line, such as a brace, is also in other text.

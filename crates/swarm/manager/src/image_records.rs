@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
+use skep_objects::copied_files;
 use skep_objects::swarmkit::{ContainerSpec, Service, ServiceSpec};
 use skep_objects::timestamp::unix_nanos;
 use skep_store::records::{Json, Record};
@@ -78,10 +79,14 @@ pub fn hold_back_image(tx: &mut Tx, spec: &ServiceSpec) -> Result<(), TxError> {
 /// Replaces the images that are kept for `owner`, a unique name in lowercase. Without specs, its record is removed.
 pub fn keep_images(tx: &mut Tx, owner: &str, specs: &[&ServiceSpec]) -> Result<(), TxError> {
     let name = format!("kept-images/{owner}");
-    let images: BTreeSet<_> = specs
-        .iter()
-        .filter_map(|it| Some((name_of(it).to_owned(), it.container_spec()?.image.clone())))
-        .collect();
+    let mut images = BTreeSet::new();
+    for spec in specs {
+        let needed = spec
+            .container_spec()
+            .into_iter()
+            .flat_map(copied_files::images);
+        images.extend(needed.map(|image| (name_of(spec).to_owned(), image)));
+    }
     match images.is_empty() {
         true => KeptImages::remove_named(tx, &name),
         false => KeptImages { images }.put_as(tx, &name),

@@ -27,6 +27,7 @@ pub mod metrics;
 mod named;
 mod network_plugins;
 mod node_change;
+mod notices;
 mod orchestrator;
 mod oversized;
 mod pass;
@@ -75,6 +76,7 @@ pub mod support {
     pub use crate::control::service::{create as create_service, update as update_service};
     pub use crate::control::service::{remove as remove_service, with_features};
     pub use crate::control::{config::create as create_config, network::create as create_network};
+    pub use crate::control::{config::remove as remove_config, secret::remove as remove_secret};
     pub use crate::control::{
         replicated_volume::keep_grown_sizes, secret::create as create_secret,
     };
@@ -85,6 +87,7 @@ pub mod support {
     pub use crate::leader_part::LeaderPart;
     pub use crate::named::{AuthPorts, is_routed_by_domain, labels, labels_of_swarm, readers};
     pub use crate::node_change::affects_tasks;
+    pub use crate::notices::Notice;
     pub use crate::orchestrator::Hold;
     pub use crate::orchestrator::service::{
         Mode, availability, is_dirty, is_down, meets_constraints,
@@ -94,7 +97,10 @@ pub mod support {
     pub use crate::pre_deploy::{HookStatus, PreDeploy};
     pub use crate::scheduler::feasibility::Feasibility;
     pub use crate::scheduler::filter::has_platform;
-    pub use crate::versions::{make_newest, newest_config, newest_secret, newest_secret_of};
+    pub use crate::scheduler::stacks::{StackRecord, choose_home, valid_home};
+    pub use crate::versions::{
+        is_staged, make_newest, newest_config, newest_secret, newest_secret_of, rank,
+    };
 }
 
 /// Where the local data of services is, and its moves.
@@ -105,7 +111,7 @@ pub mod local_data {
     pub use crate::data_location::inventory::{Inventory, NodeVolume, PathSearch};
     pub use crate::data_location::left_behind::warnings as left_behind_warnings;
     pub use crate::data_location::mounts::{DataUse, storage_of_volume};
-    pub use crate::data_location::names::{argument_for, describe, hostname, is_path};
+    pub use crate::data_location::names::{argument_for, describe, hostname, is_group, is_path};
     pub use crate::data_location::search::{is_namesake, may_turn_up, tasks_with};
     pub use crate::data_location::slot::{DataSlot, single_writer_source};
     pub use crate::orchestrator::data_moves::places::{locate, mount_places, preview};

@@ -56,7 +56,8 @@ pub fn make_newest(tx: &mut Tx, stack: &str, id: &str) -> Result<(), TxError> {
         true => newest_secret(tx, name).and_then(|it| it.annotations()),
         false => newest_config(tx, name).and_then(|it| it.annotations()),
     };
-    let Some(last) = newest.filter(|it| it.name != own.name).and_then(number) else {
+    let other = newest.filter(|newest| newest.name != own.name || is_staged(newest));
+    let Some(last) = other.map(rank) else {
         return Ok(());
     };
     own.labels
@@ -89,6 +90,18 @@ pub(crate) fn keeping_number(
     Some(new)
 }
 
+/// Whether it waits for its release. No name resolves to it while there is another version.
+#[must_use]
+pub fn is_staged(object: &Annotations) -> bool {
+    rank(object) == 0
+}
+
+/// The first version has no label.
+#[must_use]
+pub fn rank(object: &Annotations) -> u64 {
+    number(object).unwrap_or(1)
+}
+
 fn number(object: &Annotations) -> Option<u64> {
     object.labels.get(VERSION_LABEL)?.parse().ok()
 }
@@ -102,5 +115,5 @@ fn newest<'a, T>(
         it.name == name || it.labels.get(VERSION_OF_LABEL).is_some_and(|of| of == name)
     };
     all.filter(|it| annotations(it).is_some_and(is_version))
-        .max_by_key(|it| number(annotations(it)?))
+        .max_by_key(|it| annotations(it).map(rank))
 }

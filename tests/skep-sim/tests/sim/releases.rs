@@ -50,6 +50,7 @@ fn submit(swarm: &mut Swarm, services: &str, options: Options) -> Result<u64, St
             ..options
         },
         services: services.split(", ").map(entry).collect(),
+        stack: None,
     }))
 }
 
@@ -274,4 +275,22 @@ fn a_jump_of_the_clock_does_not_time_a_release_out() {
             assert_eq!(states(swarm), [Succeeded]);
         });
     }
+}
+
+#[test]
+fn a_release_that_was_superseded_before_it_had_proven_itself_is_no_target_for_a_rollback() {
+    simulate(None, |swarm| {
+        deploy(swarm, "web=v1");
+        submit(swarm, "web=v2", Options::default()).unwrap();
+        swarm.until(|swarm| {
+            swarm
+                .running()
+                .iter()
+                .any(|container| container.image == "v2")
+        });
+        swarm.run_for(1);
+        let states = deploy_atomically(swarm, "web=v3 crashes");
+        assert_eq!(states, [Succeeded, Superseded, Failed, Succeeded]);
+        assert_eq!(running(swarm), "v1");
+    });
 }

@@ -666,6 +666,9 @@ pub struct ContainerStatus {
     /// skep's own: the container has data and exposes a TCP port, but has no health check and does not listen yet.
     #[prost(bool, tag = "1001")]
     pub awaits_listener: bool,
+    /// skep's own: whether the container has the project files that its spec asks for.
+    #[prost(enumeration = "ProjectFilesState", tag = "1002")]
+    pub project_files: i32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PortStatus {
@@ -1849,6 +1852,38 @@ impl NodeRole {
         match value {
             "NODE_ROLE_WORKER" => Some(Self::Worker),
             "NODE_ROLE_MANAGER" => Some(Self::Manager),
+            _ => None,
+        }
+    }
+}
+/// skep's own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum ProjectFilesState {
+    AsDeployed = 0,
+    /// The node has kept other files.
+    Kept = 1,
+    /// Both a container and the user have changed a file since a rollback, and the user has to merge them.
+    Conflict = 2,
+}
+impl ProjectFilesState {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::AsDeployed => "PROJECT_FILES_STATE_AS_DEPLOYED",
+            Self::Kept => "PROJECT_FILES_STATE_KEPT",
+            Self::Conflict => "PROJECT_FILES_STATE_CONFLICT",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "PROJECT_FILES_STATE_AS_DEPLOYED" => Some(Self::AsDeployed),
+            "PROJECT_FILES_STATE_KEPT" => Some(Self::Kept),
+            "PROJECT_FILES_STATE_CONFLICT" => Some(Self::Conflict),
             _ => None,
         }
     }

@@ -214,7 +214,7 @@ table! {
         VERSION_OF_LABEL = "skep.version.of", [Secret, Config], any, "", "",
             "The name that this is a version of";
         VERSION_LABEL = "skep.version", [Secret, Config], any, "", "",
-            "The number of that version";
+            "The number of that version. It is 0 until the release that brings it has run its hooks";
         DASHBOARD_LABEL = "skep.dashboard", [Config], any, "", "",
             "The config is a dashboard user, or the key that signs their sessions";
         DASHBOARD_RECORD_LABEL = "skep.dashboard.record", [Config], any, "", "",
@@ -225,6 +225,12 @@ table! {
             "The stack whose variables the config holds";
         DIALECT_LABEL = "skep.stack.dialect", [Service], any, "", "",
             "`compose` for the Compose Specification, or `compose-v3` for a Compose project in Docker's format. The stack keeps that dialect";
+        COPIED_FILES_LABEL = "skep.copied-files", [ServiceContainer], any, "", "",
+            "The mounts that are paths of a stack with `--files copy`";
+        IGNORED_FILES_LABEL = "skep.ignored-files", [Secret], any, "", "",
+            "The project files in the secret that Git ignores";
+        JOINS_LABEL = "skep.joins", [ServiceContainer], any, "", "",
+            "The services of its stack whose network, IPC or PID namespace or volumes the container uses";
         PROJECT_SNAPSHOT_LABEL = "skep.project-snapshot", [ServiceContainer], any, "", "",
             "The project's mounts that nodes keep a snapshot of, because Docker's CLI has deployed them";
         DASHBOARD_STOPPED_LABEL = "skep.dashboard.stopped", [Service], any, "", "",

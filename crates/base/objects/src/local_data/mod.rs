@@ -11,6 +11,9 @@ use serde::{Deserialize, Serialize};
 
 use self::kind::MountKind;
 
+/// How a source in `skep.data` begins that has no files, and only keeps its services on one node.
+pub const GROUP_PREFIX: &str = "group:";
+
 /// The body of `POST /services/{id}/move`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]

@@ -18,6 +18,7 @@ mod mount_places;
 mod network;
 mod node;
 mod objects;
+mod origin;
 mod plugins;
 mod prune;
 mod releases;

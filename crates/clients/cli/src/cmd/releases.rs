@@ -32,9 +32,51 @@ pub(super) fn is_unsupported(error: &CliError) -> bool {
     matches!(error.status, Some(403 | 405 | 501)) || cause_of(error) == ErrorCause::NoRoute
 }
 
-impl Releases<'_> {
-    /// `route` is `check`, `releases` or `rollback`. The request may be sent more than once.
-    pub async fn post(&self, route: &str, request: &impl Serialize) -> Result<Accepted, CliError> {
+impl<'a> Releases<'a> {
+    pub fn quiet(context: &'a Context, stack: &'a str) -> Self {
+        Self {
+            context,
+            stack,
+            quiet: true,
+            detaches: true,
+        }
+    }
+
+    /// Waits until no release of the stack runs. Returns the number of the newest, or 0.
+    pub async fn await_turn(&self) -> Result<u64, CliError> {
+        let (path, mut awaited) = (format!("/stacks/{}/releases", escape(self.stack)), 0);
+        loop {
+            let all: Vec<Release> = retry(|| in_time(self.context.client.get(&path))).await?;
+            let Some(running) = all.iter().find(|release| release.state == State::Running) else {
+                return Ok(all.first().map_or(0, |newest| newest.number));
+            };
+            if std::mem::replace(&mut awaited, running.number) != running.number {
+                self.context
+                    .report(&format!("Waiting for {}", running.title()));
+            }
+            // It returns with the release's next line. An error shows in the next request.
+            let change = format!("{path}/{}?after={}", running.number, running.log.len());
+            let _ = in_time(self.context.client.get(&change)).await;
+        }
+    }
+
+    /// Whether an atomic release has failed, and its rollback has succeeded.
+    pub async fn was_undone(&self, number: u64) -> bool {
+        let path = format!("/stacks/{}/releases", escape(self.stack));
+        let all = in_time(self.context.client.get(&path)).await;
+        let all: Vec<Release> = all.and_then(decode).unwrap_or_default();
+        let find = |number| all.iter().find(|release| release.number == number);
+        let failed = find(number).filter(|release| release.state == State::Failed);
+        let rollback = failed.and_then(|release| find(release.rolled_back_by?));
+        rollback.is_some_and(|rollback| rollback.state == State::Succeeded)
+    }
+
+    /// `route` is below the stack's. The request may be sent more than once.
+    pub async fn post<T: DeserializeOwned>(
+        &self,
+        route: &str,
+        request: &impl Serialize,
+    ) -> Result<T, CliError> {
         let (path, body) = (
             format!("/stacks/{}/{route}", escape(self.stack)),
             json!(request),

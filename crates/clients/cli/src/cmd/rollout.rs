@@ -58,7 +58,8 @@ impl Rollout<'_> {
                     self.context,
                     kind,
                     name,
-                    newest.number + 1,
+                    &known,
+                    false,
                     with_settings(body, newest),
                 )
                 .await?
@@ -162,6 +163,7 @@ impl Rollout<'_> {
             request_id: new_id(),
             description: format!("update of {} {}", self.kind, self.name),
             atomic: !self.keeps_failed,
+            origin: super::origin::of_caller(None, ""),
             ..Options::default()
         };
         let request = ReleaseRequest {

@@ -86,15 +86,28 @@ pub(crate) async fn newest(
     Ok(versions(context, kind, name).await?.pop())
 }
 
-/// Creates a version. `body` is its spec without the name.
+/// The number of a version that waits for its release.
+pub(crate) const STAGED: u64 = 0;
+
+/// Creates a version after the `known` ones. `body` is its spec without the name.
 pub(crate) async fn create(
     context: &Context,
     kind: &str,
     name: &str,
-    number: u64,
+    known: &[Version],
+    is_staged: bool,
     mut body: Value,
 ) -> Result<Version, CliError> {
-    body["Name"] = version_name(name, number).into();
+    let mut next = known.last().map_or(1, |newest| newest.number) + 1;
+    // A staged version has the name of a number that it does not have yet.
+    while known
+        .iter()
+        .any(|version| version.name() == version_name(name, next))
+    {
+        next += 1;
+    }
+    let number = if is_staged { STAGED } else { next };
+    body["Name"] = version_name(name, next).into();
     body["Labels"][VERSION_OF_LABEL] = name.into();
     body["Labels"][VERSION_LABEL] = number.to_string().into();
     let answer = context
@@ -180,7 +193,9 @@ pub(crate) async fn remove_superseded(
         kept => used.extend(kept?),
     }
     let mut removed = Vec::new();
-    for version in all.iter().filter(|version| !used.contains(version.id())) {
+    // The leader removes staged ones, which may belong to a deployment that is being prepared.
+    all.retain(|version| version.number != STAGED && !used.contains(version.id()));
+    for version in &all {
         let path = format!("/{kind}s/{}", version.id());
         match context.client.delete(&path).await {
             Ok(_) => removed.push(version.name().to_owned()),

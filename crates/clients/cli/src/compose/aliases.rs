@@ -100,6 +100,7 @@ fn owners<'a>(
 fn networks(file: &Value, service: &str) -> BTreeSet<String> {
     let service = &file["services"][service];
     let mut keys: BTreeSet<String> = match &service["networks"] {
+        _ if super::joins::of(service).network.is_some() => BTreeSet::new(),
         Value::Object(map) if map.values().any(|it| !it.is_object() && !it.is_null()) => {
             BTreeSet::new()
         }

@@ -1,15 +1,17 @@
 //! Turns the `build` keys of a stack file into arguments of the command `build`.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use serde_json::{Map, Value, json};
 
+use super::convert::object_content;
 use super::dotenv::Variables;
 use super::long_forms::scalar_text;
 use crate::error::CliError;
 
 /// The keys that are passed on, with their flags.
-const FLAGS: [(&str, &str); 13] = [
+const FLAGS: [(&str, &str); 12] = [
     ("args", "build-arg"),
     ("cache_from", "cache-from"),
     ("cache_to", "cache-to"),
@@ -21,14 +23,24 @@ const FLAGS: [(&str, &str); 13] = [
     ("pull", "pull"),
     ("shm_size", "shm-size"),
     ("ssh", "ssh"),
-    ("tags", "tag"),
     ("target", "target"),
 ];
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(PartialEq, Eq)]
 pub(crate) struct Build {
     pub image: String,
+    /// Its further names.
+    pub tags: Vec<String>,
+    /// Without any tag.
     pub arguments: Vec<String>,
+    /// The content of its secrets, by their ids.
+    pub secrets: BTreeMap<String, Vec<u8>>,
+}
+
+impl std::fmt::Debug for Build {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.image.fmt(f)
+    }
 }
 
 fn is_remote(context: &str) -> bool {
@@ -52,18 +64,92 @@ pub(super) fn expand(file: &mut Value, dir: &Path) {
     }
 }
 
-/// Gives a service without an image the name that Compose would.
-pub(super) fn name_images(services: &mut Map<String, Value>, stack: &str) {
+/// Gives a service without an image the name that Compose would. Returns these names.
+pub(super) fn name_images(services: &mut Map<String, Value>, stack: &str) -> Vec<String> {
+    let mut named = Vec::new();
     for (name, service) in services {
-        if service["build"].is_object() && service["image"].is_null() {
-            service["image"] = format!("{stack}-{name}").to_lowercase().into();
+        if !service["build"].is_null() && service["image"].is_null() {
+            let image = format!("{stack}-{name}").to_lowercase();
+            service["image"] = image.as_str().into();
+            named.push(image);
         }
     }
+    named
+}
+
+/// Removes the secrets that only builds use. They are not stored in the swarm, and need no value without `--build`.
+pub(super) fn remove_own_secrets(file: &mut Value, used_by_builds: &BTreeSet<String>) {
+    let services = file["services"]
+        .as_object()
+        .into_iter()
+        .flat_map(Map::values);
+    let used =
+        BTreeSet::from_iter(services.flat_map(|service| secret_sources(&service["secrets"])));
+    if let Some(Value::Object(secrets)) = file.get_mut("secrets") {
+        secrets.retain(|name, _| used.contains(name) || !used_by_builds.contains(name));
+    }
+}
+
+pub(super) fn used_secrets(services: &Map<String, Value>) -> BTreeSet<String> {
+    let all = services.values();
+    all.flat_map(|service| secret_sources(&service["build"]["secrets"]))
+        .collect()
+}
+
+fn secret_sources(references: &Value) -> impl Iterator<Item = String> {
+    let all = references.as_array().into_iter().flatten();
+    all.map(|reference| scalar_text(reference.get("source").unwrap_or(reference)))
+}
+
+fn read_secrets(
+    references: &Value,
+    defined: &Value,
+    dir: &Path,
+    variables: &Variables,
+) -> Result<BTreeMap<String, Vec<u8>>, CliError> {
+    let all = references.as_array().into_iter().flatten();
+    let mut secrets = BTreeMap::new();
+    for (reference, source) in all.zip(secret_sources(references)) {
+        let failed = |why: &str| CliError::new(format!("build secret {source}: {why}"));
+        let entry = defined.get(&source);
+        let entry = entry.ok_or_else(|| failed("it is not defined in the file's secrets"))?;
+        if entry["file"].is_null() && entry["environment"].is_null() && entry["content"].is_null() {
+            return Err(failed(
+                "it needs file or environment, because a swarm's secrets cannot be read",
+            ));
+        }
+        let content =
+            object_content(entry, dir, variables).map_err(|error| failed(&error.message))?;
+        variables.budget.spend(content.len())?;
+        secrets.insert(
+            reference["target"].as_str().unwrap_or(&source).to_owned(),
+            content,
+        );
+    }
+    Ok(secrets)
+}
+
+/// Removes the `build` keys without building. Returns a notice if there were any.
+pub(super) fn skip(services: &mut Map<String, Value>) -> Option<String> {
+    let mut names = Vec::new();
+    for (name, service) in services {
+        let build = service
+            .as_object_mut()
+            .and_then(|keys| keys.shift_remove("build"));
+        names.extend(build.map(|_| name.as_str()));
+    }
+    (!names.is_empty()).then(|| {
+        format!(
+            "Not using build: {} will run the last build or the named image. Add --build to deploy changed sources.",
+            names.join(", ")
+        )
+    })
 }
 
 /// Removes the `build` keys, and returns each different build once.
 pub(super) fn take(
     services: &mut Map<String, Value>,
+    defined_secrets: &Value,
     dir: &Path,
     variables: &Variables,
 ) -> Result<Vec<Build>, CliError> {
@@ -79,11 +165,13 @@ pub(super) fn take(
         let context = keys
             .get("context")
             .map_or_else(|| dir.display().to_string(), scalar_text);
-        let mut arguments = vec![format!("--tag={image}")];
-        for (key, value) in keys
-            .iter()
-            .filter(|(key, _)| *key != "context" && !key.starts_with("x-"))
-        {
+        let references = keys.get("secrets").unwrap_or(&Value::Null);
+        let secrets = read_secrets(references, defined_secrets, dir, variables)?;
+        let tags = keys.get("tags").map(texts).unwrap_or_default();
+        let mut arguments = Vec::new();
+        for (key, value) in keys.iter().filter(|(key, _)| {
+            !["context", "secrets", "tags"].contains(&key.as_str()) && !key.starts_with("x-")
+        }) {
             if key == "dockerfile" {
                 let base = Path::new(if is_remote(&context) { "" } else { &context });
                 arguments.push(format!(
@@ -106,7 +194,12 @@ pub(super) fn take(
             }
         }
         arguments.extend(["--".to_owned(), context]);
-        let build = Build { image, arguments };
+        let build = Build {
+            image,
+            tags,
+            arguments,
+            secrets,
+        };
         if !builds.contains(&build) {
             builds.push(build);
         }

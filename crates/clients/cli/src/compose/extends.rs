@@ -98,7 +98,7 @@ impl ServiceContext<'_> {
             None => self.extended(&base, name, trail)?,
             Some(path) => {
                 let dir = parent_dir(&path);
-                let Source { file, tags } = read(&path.to_string_lossy(), budget)?;
+                let Source { file, tags, .. } = read(&path.to_string_lossy(), budget)?;
                 let mut loaded = self.loader.checked(file, self.variables)?;
                 if self.loader.builds {
                     super::builds::expand(&mut loaded, &dir);

@@ -1,5 +1,7 @@
 //! A stack file's content as JSON values.
 
+use std::sync::Arc;
+
 use serde_json::Value;
 use skep_objects::encoding;
 use skep_yaml::YamlError;
@@ -18,6 +20,8 @@ const MIN_FILE_COST: usize = 16 << 10;
 pub(super) struct Source {
     pub(super) file: Value,
     pub(super) tags: Vec<MergeTag>,
+    /// As it is written.
+    pub(super) text: Arc<str>,
 }
 
 /// `-` is standard input.
@@ -51,7 +55,11 @@ pub(super) fn parse(bytes: &[u8]) -> Result<Source, CliError> {
             "top-level object must be a mapping{hint}"
         )));
     }
-    Ok(Source { file, tags })
+    Ok(Source {
+        file,
+        tags,
+        text: Arc::from(&*text),
+    })
 }
 
 /// Only skep adds the hint about invisible characters.

@@ -120,23 +120,20 @@ fn device_text(device: Value) -> Value {
     }
 }
 
-/// `host`, `none` and `bridge` become networks. Other modes are refused.
+/// `host`, `none` and `bridge` become networks. The other modes are resolved after the merge.
 fn replace_network_mode(service: &mut Value) -> Result<(), CliError> {
-    let taken = service
-        .as_object_mut()
-        .and_then(|service| service.shift_remove("network_mode"));
-    match taken.as_ref().and_then(Value::as_str) {
+    match service["network_mode"].as_str() {
         None | Some("") => Ok(()),
         Some(_) if service["networks"].is_object() => Err(CliError::new(
             "network_mode: declares mutually exclusive `network_mode` and `networks`",
         )),
         Some(mode @ ("host" | "none" | "bridge")) => {
             service["networks"] = json!({mode: null});
+            // It overrides the mode of an earlier file.
+            service["network_mode"] = "".into();
             Ok(())
         }
-        Some(other) => Err(CliError::new(format!(
-            "network_mode: a service cannot have the mode {other:?} (only \"host\", \"none\" or \"bridge\")"
-        ))),
+        Some(_) => Ok(()),
     }
 }
 

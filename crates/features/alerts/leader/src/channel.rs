@@ -125,7 +125,7 @@ impl Destination {
 
 impl SendError {
     /// Whether the receiver would refuse the same message again.
-    fn is_permanent(&self) -> bool {
+    pub fn is_permanent(&self) -> bool {
         match self {
             Self::Refused(408 | 429) | Self::Unreachable(_) | Self::Email(_) => false,
             Self::Refused(status) => (400..500).contains(status),

@@ -6,6 +6,7 @@
 mod alerts;
 mod channel;
 mod email;
+mod notices;
 mod quorum;
 mod recent_reports;
 mod service;

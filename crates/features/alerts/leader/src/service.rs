@@ -16,6 +16,7 @@ use tokio::time::Instant;
 
 use crate::alerts::Firing;
 use crate::channel::{Channel, Destination, HttpProxy, smtp_secret};
+use crate::notices;
 use crate::quorum::Leaderless;
 use crate::recent_reports::RecentReports;
 
@@ -137,7 +138,12 @@ impl Alerts {
                 continue;
             }
             // The next attempt sends the changes that there are by then.
-            if let Err(error) = destination.send(&changes, &self.0).await {
+            let mut sent = destination.send(&changes, &self.0).await;
+            if sent.is_ok() && matches!(source, Source::Leader(..)) {
+                before.clone_from(&now);
+                sent = notices::send(store, channel, &destination, &self.0).await;
+            }
+            if let Err(error) = sent {
                 if !changes.is_empty() {
                     tracing::warn!(%error, "sending an alert failed, and is retried");
                 }

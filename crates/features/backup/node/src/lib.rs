@@ -5,6 +5,7 @@ mod check;
 mod command;
 mod companions;
 mod credentials;
+mod failure;
 mod hooks;
 mod host;
 mod last_mounts;
@@ -24,16 +25,13 @@ mod status;
 mod swarm_state;
 
 use std::collections::BTreeMap;
-use std::io;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use skep_engine::{Engine, EngineError, VolumeContent};
 use skep_image::Progress;
 use skep_objects::ErrorKind;
-use skep_restic::{
-    Backup, Credentials, FailureKind, IdMap, IdRange, Job, Outcome, Replicas, Task, Timestamp,
-};
+use skep_restic::{Backup, Credentials, IdMap, IdRange, Job, Outcome, Replicas, Task, Timestamp};
 use skep_supervisor::{Degradation, StatusHandle, supervise};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -41,6 +39,7 @@ use tokio_util::sync::CancellationToken;
 use self::policy::{BackupPolicy, Labels};
 use self::records::{Record, Records};
 
+pub use failure::{BackupFailure, Result};
 pub use host::{Answer, BackupConfig, BackupHost, LastBackup};
 pub use process::{ROLE, main};
 pub use restore::RestoreRequest;
@@ -48,92 +47,6 @@ pub use swarm_state::SwarmHistory;
 
 /// The name that is listed as the volume's user during the operation.
 const USER: &str = "backup";
-
-/// An error of a backup or restore.
-#[derive(Debug, thiserror::Error)]
-pub enum BackupFailure {
-    #[error(transparent)]
-    Engine(#[from] EngineError),
-    /// The backup worker failed.
-    #[error("{message}")]
-    Job { kind: FailureKind, message: String },
-    #[error("start a process for the backup: {0}")]
-    Start(io::Error),
-    #[error("a backup or restore of volume {0} is in progress")]
-    Busy(String),
-    #[error("volume {volume} is in use by {users}: stop these containers, or use --force")]
-    InUse { volume: String, users: String },
-    #[error("{what} the volume's files: {source}")]
-    Files {
-        what: &'static str,
-        source: io::Error,
-    },
-    #[error("the command {which} the backup failed: {why}")]
-    Command { which: &'static str, why: String },
-    #[error("no backup destination is given, and daemon.json has no backup-to")]
-    NoDestination,
-    #[error("backup-credentials of daemon.json: {0}")]
-    Credentials(String),
-    #[error("secret {name} of the label skep.backup.secret: {why}")]
-    Secret { name: String, why: String },
-    /// There is a new backup, but it lacks files or the retention failed.
-    #[error("backup {id} was made, but {problem}")]
-    Partial { id: String, problem: String },
-    #[error("the backup was cancelled")]
-    Cancelled,
-    #[error("the backup was cancelled, because the volume is no longer available on this node")]
-    Moved,
-    #[error(
-        "the volume's writes wait for a replica: bring one back, or change sync=strict to sync=true"
-    )]
-    Stalled,
-    #[error("volume {0} belongs to the same backup, and is not available on this node")]
-    CompanionUnavailable(String),
-    #[error("the repository has no such swarm backup")]
-    NoSwarmBackup,
-    #[error("the repository is damaged")]
-    Damaged,
-    #[error("the backup thread panicked")]
-    Broken,
-}
-
-pub type Result<T> = std::result::Result<T, BackupFailure>;
-
-impl From<BackupFailure> for skep_api::ApiError {
-    fn from(error: BackupFailure) -> Self {
-        Self::new(error.kind(), error.to_string())
-    }
-}
-
-impl BackupFailure {
-    pub fn kind(&self) -> ErrorKind {
-        match self {
-            Self::Engine(error) => error.kind(),
-            Self::Job { kind, .. } => match kind {
-                FailureKind::Invalid => ErrorKind::InvalidArgument,
-                FailureKind::NotFound => ErrorKind::NotFound,
-                FailureKind::Conflict => ErrorKind::Conflict,
-                FailureKind::Internal => ErrorKind::Internal,
-            },
-            Self::Busy(_)
-            | Self::InUse { .. }
-            | Self::Moved
-            | Self::Stalled
-            | Self::CompanionUnavailable(_) => ErrorKind::Conflict,
-            Self::NoSwarmBackup => ErrorKind::NotFound,
-            Self::NoDestination => ErrorKind::InvalidArgument,
-            Self::Command { .. }
-            | Self::Credentials(_)
-            | Self::Secret { .. }
-            | Self::Start(_)
-            | Self::Files { .. }
-            | Self::Partial { .. }
-            | Self::Cancelled
-            | Self::Damaged
-            | Self::Broken => ErrorKind::Internal,
-        }
-    }
-}
 
 /// A backup destination and its credentials.
 #[derive(Debug, Clone)]

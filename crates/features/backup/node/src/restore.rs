@@ -7,6 +7,7 @@ use skep_engine::volume::DRIVER;
 use skep_engine::{EngineError, Filters, ListOptions};
 use skep_image::Progress;
 use skep_objects::ErrorKind;
+use skep_objects::api::container::ContainerSummary;
 use skep_objects::api::volume::VolumeCreate;
 use skep_restic::{Backup, Choice, Outcome, Task};
 use skep_runtime::image_disk::sync_unless_stalled;
@@ -102,7 +103,9 @@ impl Backups {
         cancelled: CancellationToken,
     ) -> Result<Backup> {
         let volume = &request.volume;
-        if !request.force {
+        if request.force {
+            self.check_subpaths(volume, &request.part).await?;
+        } else {
             self.check_unused(volume).await?;
         }
         let shown = self.0.engine.volumes().inspect(volume).await?;
@@ -209,12 +212,39 @@ impl Backups {
     }
 
     /// Refuses a volume that running containers have.
-    async fn check_unused(&self, volume: &str) -> Result<()> {
+    async fn running_users(&self, volume: &str) -> Result<Vec<ContainerSummary>> {
         let options = ListOptions {
             filters: Filters::default().with("volume", volume),
             ..ListOptions::default()
         };
-        let users = self.0.engine.list(&options).await?;
+        Ok(self.0.engine.list(&options).await?)
+    }
+
+    /// A restore replaces directories, so a container that has mounted one would be left with the deleted one.
+    async fn check_subpaths(&self, volume: &str, part: &Path) -> Result<()> {
+        for user in self.running_users(volume).await? {
+            // It may have been removed meanwhile.
+            let Ok(container) = self.0.engine.inspect(&user.id, false).await else {
+                continue;
+            };
+            let mounts = container.host_config.mounts.into_iter().flatten();
+            let own = mounts.filter(|mount| mount.source == volume);
+            let mut subpaths = own.filter_map(|mount| Some(mount.volume_options?.subpath));
+            if let Some(subpath) =
+                subpaths.find(|path| !path.is_empty() && Path::new(path).starts_with(part))
+            {
+                return Err(BackupFailure::SubpathInUse {
+                    volume: volume.to_owned(),
+                    subpath,
+                    user: container.name.trim_start_matches('/').to_owned(),
+                });
+            }
+        }
+        Ok(())
+    }
+
+    async fn check_unused(&self, volume: &str) -> Result<()> {
+        let users = self.running_users(volume).await?;
         let names = users.iter().flat_map(|it| it.names.first());
         let names: Vec<&str> = names.map(|name| name.trim_start_matches('/')).collect();
         match names.is_empty() {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use skep_api::task_output::can_be_masked;
 use skep_manager::local_data::hostname;
 use skep_manager::support::{is_down, is_live};
 use skep_objects::ONE_OFF_LABEL;
@@ -90,13 +91,4 @@ fn has_failed(task: &Task) -> bool {
         task.observed_state(),
         TaskState::Failed | TaskState::Rejected
     )
-}
-
-/// The store does not have the value of a secret from a driver.
-fn can_be_masked(view: &View, task: &Task) -> bool {
-    let containers = task.spec.iter().filter_map(|it| it.container_spec());
-    containers.flat_map(|it| &it.secrets).all(|it| {
-        let spec = view.secret(&it.secret_id).and_then(|it| it.spec.as_ref());
-        spec.is_some_and(|it| !it.data.is_empty())
-    })
 }

@@ -8,6 +8,7 @@ use http::Method;
 use skep_client::{CliError, Client, json_lines, url};
 use skep_image::{Images, LastCopy};
 use skep_node::SwarmNode;
+use skep_objects::copied_files;
 use skep_objects::reference::Reference;
 use skep_objects::swarmkit::Service;
 use skep_objects::swarmkit::node_spec::Availability;
@@ -51,16 +52,8 @@ pub async fn replicate_built_images(
 
 /// Waits until a service is created or gets another image.
 async fn new_service_image(store: Option<Watch>) {
-    fn image(service: &Service) -> Option<&String> {
-        Some(
-            &service
-                .spec
-                .as_ref()?
-                .task
-                .as_ref()?
-                .container_spec()?
-                .image,
-        )
+    fn image(service: &Service) -> Option<Vec<String>> {
+        Some(copied_files::images(service.spec.as_ref()?.container_spec()?).collect())
     }
     let Some(mut store) = store else {
         return std::future::pending().await;

@@ -19,6 +19,7 @@ use parking_lot::{Mutex, MutexGuard};
 use skep_manager::is_dockerd;
 use skep_manager::local_data::DataMove;
 use skep_objects::skep_v1::{AdmitRequest, LastCopiesRequest, LastCopy, PartHolder};
+use skep_objects::swarmkit::TaskSpec;
 use skep_objects::swarmkit::{Node, node_status::State};
 use skep_store::Store;
 use skep_store::records::{Record as _, UnreadableRecord};
@@ -27,7 +28,7 @@ use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use holders::{Holders, Part, PartsReport};
-use needs::{ImageNames, image_of};
+use needs::{ImageNames, images_of};
 
 /// How long to wait after an election for nodes that have not reported yet.
 const FIRST_REPORT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -110,6 +111,7 @@ impl ImageParts {
             return false;
         }
         let names = ImageNames::new(&request.images);
+        let is_needed_by = |spec: &TaskSpec| images_of(spec).any(|image| names.include(&image));
         let mut tasks = view.tasks_by_node(&request.node_id);
         // The target of a move gets the images before it has the tasks.
         let moves = DataMove::all(&view)
@@ -119,13 +121,10 @@ impl ImageParts {
         request.images.is_empty()
             || arriving.any(|slot| {
                 let task = slot.service.spec.as_ref().and_then(|it| it.task.as_deref());
-                task.and_then(image_of)
-                    .is_some_and(|image| names.include(image))
+                task.is_some_and(is_needed_by)
             })
-            || tasks.any(|task| {
-                let image = task.spec.as_ref().and_then(|spec| image_of(spec));
-                task.wants_to_run() && image.is_some_and(|image| names.include(image))
-            })
+            || tasks
+                .any(|task| task.wants_to_run() && task.spec.as_deref().is_some_and(is_needed_by))
     }
 
     /// Those of a node's images that a service needs and no other node has. The node may remove the others, so that of

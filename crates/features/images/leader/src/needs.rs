@@ -3,15 +3,18 @@
 use std::collections::BTreeSet;
 
 use skep_manager::support::KeptImages;
+use skep_objects::copied_files;
 use skep_objects::reference::{Reference, is_digest, is_hex_id};
 use skep_objects::skep_v1::{UnneededImage, UnusedImage};
 use skep_objects::swarmkit::TaskSpec;
 use skep_store::View;
 use skep_store::records::{Record as _, UnreadableRecord};
 
-/// The image of a task, as its spec names it. Not all tasks have one.
-pub(super) fn image_of(spec: &TaskSpec) -> Option<&str> {
-    Some(&spec.container_spec()?.image)
+/// The image of a task as its spec names it, and those with its project's files. Not all tasks have one.
+pub(super) fn images_of(spec: &TaskSpec) -> impl Iterator<Item = String> {
+    spec.container_spec()
+        .into_iter()
+        .flat_map(copied_files::images)
 }
 
 /// Pairs of a service's name and an image that it runs, waits for, or may roll back to.
@@ -21,9 +24,10 @@ pub(super) fn needed_images(view: &View) -> Result<Vec<(String, String)>, Unread
     let specs = view
         .services()
         .flat_map(|service| service.spec.iter().chain(&service.previous_spec));
-    let named = specs.filter_map(|spec| {
-        let name = spec.annotations.as_ref()?.name.clone();
-        Some((name, image_of(spec.task.as_ref()?)?.to_owned()))
+    let named = specs.flat_map(|spec| {
+        let name = spec.annotations.as_ref().map_or("", |own| &own.name);
+        let images = spec.task.as_deref().into_iter().flat_map(images_of);
+        images.map(move |image| (name.to_owned(), image))
     });
     Ok(named.chain(kept).collect())
 }
@@ -34,12 +38,15 @@ pub(super) fn unneeded_images(
     images: &[UnusedImage],
 ) -> Result<Vec<UnneededImage>, UnreadableRecord> {
     let of_services = needed_images(view)?;
-    let mut needed: BTreeSet<&str> = of_services.iter().map(|(_, it)| it.as_str()).collect();
+    let mut needed = BTreeSet::from_iter(of_services.into_iter().map(|(_, image)| image));
     // After two paused updates, tasks run an image that neither spec has.
     for task in view.tasks() {
-        needed.extend(task.spec.as_ref().and_then(|spec| image_of(spec)));
+        needed.extend(task.spec.as_deref().into_iter().flat_map(images_of));
     }
-    Ok(not_among(&needed, images))
+    Ok(not_among(
+        &needed.iter().map(String::as_str).collect(),
+        images,
+    ))
 }
 
 fn not_among(needed: &BTreeSet<&str>, images: &[UnusedImage]) -> Vec<UnneededImage> {

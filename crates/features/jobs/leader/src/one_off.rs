@@ -13,6 +13,7 @@ use skep_objects::swarmkit::{
     Annotations, HealthConfig, Mount, ReplicatedJob, RestartPolicy, Service, ServiceSpec, TaskSpec,
     Volume, mount,
 };
+use skep_objects::{COPIED_FILES_LABEL, JOINS_LABEL};
 use skep_objects::{LOST_AFTER_LABEL, ONE_OFF_ATTACHED_LABEL, ONE_OFF_LABEL, capabilities, ids};
 use skep_store::{Tx, TxError, View};
 
@@ -71,9 +72,10 @@ pub fn spec(
             test: vec!["NONE".to_owned()],
             ..HealthConfig::default()
         });
+        let of_stack = [STACK, COPIED_FILES_LABEL, JOINS_LABEL];
         container
             .labels
-            .retain(|key, _| key == STACK || is_container_option(key));
+            .retain(|key, _| of_stack.contains(&key.as_str()) || is_container_option(key));
         // The host name of a task is also a name in DNS.
         container.hostname.clear();
         left_out.extend(

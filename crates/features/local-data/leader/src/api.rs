@@ -104,7 +104,7 @@ async fn data_labels(mut call: Call) -> Result<Response> {
     let view = call.api.swarm.view()?;
     let storage_of = |volume: &str| local_data::storage_of_volume(&view, volume, None);
     let labels = project.labels(&storage_of);
-    call::ok(&labels.map_err(|error| ApiError::invalid(error.to_string()))?)
+    call::ok(&labels.map_err(ApiError::invalid)?)
 }
 
 fn explain(status: Status) -> ApiError {

@@ -2,8 +2,7 @@
 
 use skep_manager::local_data::{DataMove, DataSlot, Inventory, PathSearch};
 use skep_manager::registries::credentials_of;
-use skep_objects::project_files::mount_target;
-use skep_objects::swarmkit::mount;
+use skep_objects::project_files::bind_mounts;
 use skep_objects::volume_moves::{Assignments, MoveAssignment};
 use skep_store::View;
 use skep_store::records::Record as _;
@@ -62,12 +61,8 @@ fn add_needs(view: &View, slot: &DataSlot, assignment: &mut MoveAssignment) -> O
         .images
         .insert(container.image.clone(), auth.unwrap_or_default());
     // The target gets project files with the task.
-    let shipped = Vec::from_iter(container.secrets.iter().filter_map(mount_target));
-    let binds = container
-        .mounts
-        .iter()
-        .filter(|it| it.r#type() == mount::Type::Bind && !shipped.contains(&&*it.target));
-    let paths = binds.map(|it| slot.expand(&it.source));
+    let binds = bind_mounts(container).filter(|(_, files)| files.is_none());
+    let paths = binds.map(|(mount, _)| slot.expand(&mount.source));
     assignment
         .paths
         .extend(paths.filter(|it| !it.contains("{{")));

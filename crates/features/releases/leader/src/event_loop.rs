@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
-use skep_api::task_output::mask_secrets;
+use skep_api::task_output::{can_be_masked, mask_secrets};
 use skep_async_trait::async_trait;
 use skep_manager::Term;
 use skep_manager::support::Clock;
@@ -19,7 +19,7 @@ use skep_store::{Event, Object, TxError, UpdateError, View};
 use crate::health::millis;
 use crate::records::{Progress, Result};
 use crate::rollout::{Failure, Next, Rollout};
-use crate::{specs, submit};
+use crate::{rollback, specs};
 
 /// Collects the events of many tasks for one look at the release.
 const BATCH_DELAY: Duration = Duration::from_millis(20);
@@ -148,6 +148,7 @@ async fn fail(
     failure: Failure,
 ) -> Result<()> {
     let Failure { mut text, task } = failure;
+    let task = task.filter(|task| can_be_masked(&term.store.view(), task));
     if let Some(task) =
         task.filter(|it| (TaskState::Starting..=TaskState::Failed).contains(&it.observed_state()))
     {
@@ -160,7 +161,7 @@ async fn fail(
     let failed = term.store.update(|tx| {
         match load(tx, &seen.name())?.filter(|it| it.options == seen.options) {
             Some(progress) => {
-                submit::fail(tx, &term.services, progress, text.trim_end().to_owned())
+                rollback::fail(tx, &term.services, progress, text.trim_end().to_owned())
             }
             None => Ok(()),
         }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use skep_manager::support::keep_images;
+use skep_manager::support::{Notice, keep_images};
 use skep_objects::release::{Release, State};
 use skep_objects::swarmkit::ServiceSpec;
 use skep_store::records::{NamedRecord as _, Protobuf, Record as _};
@@ -11,6 +11,7 @@ use skep_store::{StoreObject as _, Tx, TxError, View};
 use crate::health::Health;
 use crate::records::{Entry, Progress, Result, Specs};
 use crate::specs::{self, normalized, services_of};
+use crate::{objects, stacks};
 
 const KEPT_RELEASES: usize = 10;
 
@@ -21,6 +22,7 @@ pub fn add(tx: &mut Tx, progress: &mut Progress, all: &Specs) -> Result<()> {
     progress.release.created = tx.now().seconds;
     progress.put(tx)?;
     all.put_as(tx, &progress.specs_name())?;
+    stacks::set_release(tx, &progress.stack, progress.release.number)?;
     keep_images(tx, &progress.name(), &Vec::from_iter(all.iter()))?;
     if earlier.len() >= KEPT_RELEASES {
         // Neither repeated nor failed deployments may displace the target of a rollback.
@@ -57,7 +59,25 @@ pub fn end(
     (release.state, release.error, release.finished) = (state, error, Some(tx.now().seconds));
     progress.final_versions = versions(tx, &progress.stack);
     progress.steps.clear();
+    if progress.options.notify {
+        Notice::add(tx, result_text(progress))?;
+    }
     progress.put(tx)
+}
+
+/// Without the task's output, which does not belong in an alert.
+fn result_text(Progress { stack, release, .. }: &Progress) -> String {
+    let (title, what) = (release.title(), &release.description);
+    match release.error.lines().next() {
+        None if !release.warnings.is_empty() => {
+            format!(
+                "⚠️ stack {stack}: {title} runs ({what}), but {}",
+                release.warnings.join("; ")
+            )
+        }
+        None => format!("✅ stack {stack}: {title} has succeeded ({what})"),
+        Some(why) => format!("❌ stack {stack}: {title} did not succeed ({what}): {why}"),
+    }
 }
 
 fn versions(view: &View, stack: &str) -> BTreeMap<String, u64> {
@@ -88,9 +108,14 @@ pub fn current_specs(view: &View, stack: &str) -> Result<Specs> {
         let spec = Protobuf(it.spec.clone().unwrap_or_default());
         (it.name().to_owned(), Entry { spec, depends_on })
     });
-    Ok(Specs {
+    let mut specs = Specs {
         services: services.collect(),
-    })
+        objects: None,
+    };
+    // A rotation creates its version before its release.
+    let mounted = specs.iter().flat_map(objects::mounted).collect();
+    specs.objects = Some(objects::current(view, stack, &mounted));
+    Ok(specs)
 }
 
 /// Records a stack that other commands have deployed or changed, so that a rollback can return to it. One that does not
@@ -105,12 +130,19 @@ pub fn add_current(
     let mut changed = Vec::from_iter(current.services.keys().cloned());
     if let Some(good) = earlier.iter().find(|it| it.is_good()) {
         let all = good.specs(tx)?;
-        if versions(tx, stack) == good.final_versions || is_same(&all, current) {
+        let is_untouched = versions(tx, stack) == good.final_versions
+            && !objects::differ(tx, stack, &all, current);
+        if is_untouched || is_same(tx, stack, &all, current) {
             return Ok(Some(good.release.number));
         }
         changed.retain(|name| !all.of(name).is_ok_and(|it| is_running(tx, it)));
     }
-    let is_partial = |it: &Progress| it.release.state == State::Failed || !it.release.is_applied;
+    // A superseded release has not passed its monitoring period. Without a good one, it is still better than nothing.
+    let has_good = earlier.iter().any(Progress::is_good);
+    let is_partial = |it: &Progress| {
+        let is_unproven = has_good && it.release.state == State::Superseded;
+        it.release.state == State::Failed || !it.release.is_applied || is_unproven
+    };
     let is_up = |it: Health| it.up >= it.wanted;
     let works = !earlier
         .first()
@@ -160,8 +192,9 @@ fn is_deployed(view: &View, progress: &Progress, all: &Specs) -> Result<bool> {
         || current.iter().map(unscaled).eq(all.iter().map(unscaled)))
 }
 
-pub fn is_same(one: &Specs, other: &Specs) -> bool {
+pub fn is_same(view: &View, stack: &str, one: &Specs, other: &Specs) -> bool {
     one.iter().map(normalized).eq(other.iter().map(normalized))
+        && !objects::differ(view, stack, one, other)
 }
 
 /// The newest good release, except the one that is deployed if the last deployment has succeeded.
@@ -173,7 +206,10 @@ pub fn last_good<'a>(view: &View, releases: &'a [Progress]) -> Result<Option<&'a
     }
     for good in releases.iter().filter(|it| it.is_good()) {
         let all = good.specs(view)?;
-        if !deployed.as_ref().is_some_and(|it| is_same(it, &all)) {
+        if !deployed
+            .as_ref()
+            .is_some_and(|it| is_same(view, &good.stack, it, &all))
+        {
             return Ok(Some(good));
         }
     }

@@ -6,18 +6,24 @@
 mod api;
 mod apply;
 mod check;
+mod directory;
 mod event_loop;
 mod health;
 mod history;
 pub mod messages;
+mod objects;
 mod plan;
 mod records;
 mod restored_files;
+mod rollback;
 mod rollout;
 mod server;
 mod service;
 mod specs;
+mod stacks;
+mod start;
 mod submit;
+mod survey;
 mod timeouts;
 
 pub use api::ReleasesFeature;

@@ -1,7 +1,8 @@
 //! What a manager's API sends to the leader.
 
 use serde::{Deserialize, Serialize};
-use skep_objects::release::{Dependencies, Options, RollbackRequest};
+use skep_objects::release::{Dependencies, Options, RollbackRequest, StackRequest};
+use skep_objects::stack::{Stack, SurveyRequest};
 use skep_objects::swarmkit::{ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec};
 use skep_store::records::Protobuf;
 
@@ -17,6 +18,10 @@ pub enum Action {
     /// Changes nothing.
     Check(Deployment, NewObjects),
     RollBack(RollbackRequest),
+    /// Is answered with a [`skep_objects::stack::Survey`].
+    Survey(SurveyRequest),
+    /// Stores the record of a stack whose services are updated one by one.
+    Record(Stack),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -24,6 +29,8 @@ pub struct Deployment {
     pub options: Options,
     /// Without dependencies, a service keeps those of the last release.
     pub services: Vec<(Protobuf<ServiceSpec>, Option<Dependencies>)>,
+    #[serde(default)]
+    pub stack: Option<Box<StackRequest>>,
 }
 
 /// What the client creates between the check and the deployment.

@@ -15,6 +15,9 @@ pub type Result<T> = std::result::Result<T, ControlError>;
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Specs {
     pub services: BTreeMap<String, Entry>,
+    /// The ids of the newest versions of its secrets and configs. Releases of 0.2.0 have none.
+    #[serde(default)]
+    pub objects: Option<BTreeSet<String>>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -43,6 +46,10 @@ pub struct Progress {
     pub progressed_at: i64,
     /// The spec versions of the stack's services when it ended.
     pub final_versions: BTreeMap<String, u64>,
+    /// The ids of the secrets and configs that were created for it.
+    pub created: BTreeSet<String>,
+    /// The names of its secrets and configs resolve to its versions.
+    pub is_activated: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -72,6 +79,21 @@ pub enum Stage {
     Waiting,
     Applied,
     Ready,
+}
+
+/// The stack files of a stack's last deployment.
+#[derive(Serialize, Deserialize)]
+pub struct Source(pub String);
+
+impl Record for Source {
+    const KIND: &str = "skep.stack-source";
+    type Encoding = Json;
+}
+
+impl Source {
+    pub fn name(stack: &str) -> String {
+        format!("stack-source/{}", hex::encode(stack))
+    }
 }
 
 impl Record for Specs {

@@ -1,6 +1,6 @@
 //! Takes the next step of a running release, or decides that it has failed. Times are milliseconds since 1970.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use skep_manager::LeaderServices;
@@ -15,7 +15,7 @@ use skep_store::{Tx, View};
 use crate::apply::{Applier, is_paused, is_rolled_back};
 use crate::health::{self, Health, created_at, millis};
 use crate::records::{Progress, Result, Specs, Stage, Step};
-use crate::{history, restored_files, specs};
+use crate::{history, objects, restored_files, specs};
 
 /// Keeps a transaction small.
 const MAX_CHANGES: usize = 20;
@@ -93,11 +93,26 @@ impl Rollout<'_> {
                 self.progress.put(tx)?;
                 return Ok(Next::Fail(failure));
             }
+            self.progress.release.warnings = self.file_warnings(tx);
             history::end(tx, &mut self.progress, State::Succeeded, String::new())?;
+            objects::collect(tx, self.features, &self.progress)?;
             return Ok(Next::Wait(now));
         }
         self.progress.put(tx)?;
         Ok(self.judge(now, self.progress.steps != before))
+    }
+
+    /// One for each service.
+    fn file_warnings(&self, view: &View) -> Vec<String> {
+        let services = self
+            .progress
+            .steps
+            .iter()
+            .filter_map(|step| view.service_by_name(&step.service));
+        let first = services.filter_map(|service| restored_files::warnings(view, service).next());
+        BTreeSet::from_iter(first.map(|(_, warning)| warning.to_owned()))
+            .into_iter()
+            .collect()
     }
 
     fn file_conflict(&self, view: &View) -> Option<Failure> {
@@ -228,6 +243,11 @@ impl Rollout<'_> {
             .steps
             .iter()
             .all(|it| it.stage >= Stage::Waiting);
+        // Labels name secrets too, and must not get the new content before the hooks have succeeded.
+        if have_hooks_passed && !self.progress.is_activated {
+            objects::activate(tx, &self.progress.stack, self.specs)?;
+            self.progress.is_activated = true;
+        }
         let may_start = |step: &Step| have_hooks_passed || step.precedes_hooks;
         let is_awaited = |it: &Step| it.goes_first && it.stage < Stage::Ready && may_start(it);
         // One at a time, because one of them may be a client of another.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use skep_async_trait::async_trait;
 use skep_manager::Term;
@@ -12,9 +13,10 @@ use skep_store::records::Record as _;
 use tokio::time::{Instant, timeout_at};
 use tonic::{Request, Response, Status};
 
-use crate::messages::Query;
+use crate::messages::{Action, Query, Submission};
 use crate::records::{Progress, prefix};
 use crate::submit::submit;
+use crate::survey;
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -24,17 +26,15 @@ pub struct Server(pub LeaderPart<Term>);
 #[async_trait]
 impl Releases for Server {
     async fn submit(&self, request: Request<Vec<u8>>) -> Result<Response<Vec<u8>>, Status> {
-        let (term, submission) = (self.0.get()?, decode(request.get_ref())?);
+        let (term, submission): (_, Submission) = (self.0.get()?, decode(request.get_ref())?);
+        if let Action::Survey(request) = &submission.action {
+            return encode(&survey::run(&term.store, &submission.stack, request).await?);
+        }
         let number = term
             .store
             .update(|tx| submit(tx, &term.services, submission))
             .await;
-        Ok(Response::new(
-            number
-                .map_err(UpdateError::into::<ControlError>)?
-                .to_string()
-                .into(),
-        ))
+        encode(&number.map_err(UpdateError::into::<ControlError>)?)
     }
 
     async fn list(&self, request: Request<Vec<u8>>) -> Result<Response<Vec<u8>>, Status> {
@@ -58,10 +58,7 @@ impl Releases for Server {
                 Some(())
             });
             if !is_known || !matches!(timeout_at(deadline, change).await, Ok(Some(Some(())))) {
-                let text = serde_json::to_vec(&Vec::from_iter(found.iter().map(|it| &it.release)));
-                return text
-                    .map(Response::new)
-                    .map_err(|it| Status::internal(it.to_string()));
+                return encode(&Vec::from_iter(found.iter().map(|it| &it.release)));
             }
         }
     }
@@ -69,4 +66,10 @@ impl Releases for Server {
 
 fn decode<T: DeserializeOwned>(text: &[u8]) -> Result<T, Status> {
     serde_json::from_slice(text).map_err(|error| Status::invalid_argument(error.to_string()))
+}
+
+fn encode(answer: &impl Serialize) -> Result<Response<Vec<u8>>, Status> {
+    let text = serde_json::to_vec(answer);
+    text.map(Response::new)
+        .map_err(|error| Status::internal(error.to_string()))
 }

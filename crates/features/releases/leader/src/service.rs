@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use skep_async_trait::async_trait;
-use skep_manager::support::LeaderPart;
+use skep_manager::support::{LeaderPart, StackRecord};
 use skep_manager::{Diagnostics, LeaderService, ReadHooks, Sessions, Term, WriteHooks};
 use skep_objects::problems::{Level, Problem, Subject};
 use skep_objects::release::State;
@@ -16,9 +16,9 @@ use skep_supervisor::{ServiceError, StatusHandle};
 use tonic::service::RoutesBuilder;
 
 use crate::event_loop::{self, TaskOutput};
-use crate::records::{Progress, Specs};
+use crate::records::{Progress, Source, Specs};
 use crate::server::Server;
-use crate::{history, specs};
+use crate::{history, specs, stacks};
 
 /// The leader's service.
 #[derive(Debug)]
@@ -68,11 +68,12 @@ impl WriteHooks for Releases {
         let Some(stack) = specs::stack(service.spec.as_ref()) else {
             return Ok(());
         };
-        let mut releases = Progress::of_stack(tx, stack)?;
-        let Some(newest) = releases.first_mut() else {
-            return Ok(());
-        };
-        if newest.is_running() {
+        let is_last = specs::services_of(tx, stack).all(|it| it.id == service.id);
+        // The doctor reports a release that cannot be read, which must not block the removal.
+        let mut releases = Progress::of_stack(tx, stack).unwrap_or_default();
+        if let Some(newest) = releases.first_mut()
+            && newest.is_running()
+        {
             if newest.removals.contains(service.name()) {
                 return Ok(());
             }
@@ -83,7 +84,8 @@ impl WriteHooks for Releases {
                 format!("service {} was removed", service.name()),
             )?;
         }
-        if specs::services_of(tx, stack).all(|it| it.id == service.id) {
+        if is_last {
+            stacks::note_removal(tx, stack)?;
             releases.iter().try_for_each(|it| history::remove(tx, it))?;
         }
         Ok(())
@@ -121,6 +123,12 @@ impl Diagnostics for Releases {
     }
 
     fn unreadable_records(&self, view: &View) -> Vec<UnreadableRecord> {
-        [Progress::unreadable(view), Specs::unreadable(view)].concat()
+        let of_stacks = [StackRecord::unreadable(view), Source::unreadable(view)].concat();
+        [
+            Progress::unreadable(view),
+            Specs::unreadable(view),
+            of_stacks,
+        ]
+        .concat()
     }
 }

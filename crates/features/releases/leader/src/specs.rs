@@ -136,6 +136,16 @@ pub fn take_secrets(spec: &mut ServiceSpec, other: &ServiceSpec) {
     }
 }
 
+/// The ids of the secrets that hold project files.
+pub fn project_secrets<'a>(specs: impl Iterator<Item = &'a ServiceSpec>) -> BTreeSet<String> {
+    let containers = specs.filter_map(ServiceSpec::container_spec);
+    let references = containers.flat_map(|container| &container.secrets);
+    references
+        .filter(|reference| mount_target(reference).is_some())
+        .map(|reference| reference.secret_id.clone())
+        .collect()
+}
+
 /// A line for a changed image, and for each secret that has another version.
 pub fn notable_changes(old: &ServiceSpec, new: &ServiceSpec) -> Vec<String> {
     let service = name(new);

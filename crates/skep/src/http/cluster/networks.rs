@@ -248,6 +248,10 @@ pub async fn to_ids(
             wanted.target = found.id;
             continue;
         }
+        // The swarm has removed it, and this node keeps its part until its last task has ended.
+        if local.scope == "swarm" {
+            return Err(missing);
+        }
         let text = format!(
             "The network {} cannot be used with services. It exists only on this host: create one with the driver overlay.",
             local.name

@@ -17,6 +17,7 @@ use skep_objects::api::image::{DeleteItem, ImagePrune};
 use skep_objects::api::system::OciPlatform;
 use skep_objects::platform::Platform;
 use skep_objects::reference::Reference;
+use skep_objects::service_image::BUILT_IMAGE;
 
 use super::call::{self, Call, Response};
 use super::error::{ApiError, Result};
@@ -193,7 +194,12 @@ async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) 
 async fn tag(call: &Call, name: &str) -> Result<Response> {
     let target = reference(call.query.get("repo"), call.query.get("tag"))?;
     let (images, name) = (call.api.images().clone(), name.to_owned());
-    blocking(move || images.tag(&name, &target)).await??;
+    // A tag makes an image the user's, which is never collected, unless a deployment names its own build.
+    if call.header(BUILT_IMAGE.0) == BUILT_IMAGE.1 {
+        blocking(move || images.tag_built(&name, &target)).await??;
+    } else {
+        blocking(move || images.tag(&name, &target)).await??;
+    }
     Ok(call::empty(StatusCode::CREATED))
 }
 

@@ -5,6 +5,7 @@ mod container;
 mod controller;
 mod extras;
 mod files;
+mod joins;
 mod mounts;
 mod plugin;
 mod project_files;
@@ -69,7 +70,7 @@ struct Host {
     volume_tasks: Arc<VolumeTasks>,
     removed_writers: RemovedWriters,
     file_users: project_files::Users,
-    file_versions: project_files::Versions,
+    file_deployments: project_files::Deployments,
     /// Tasks with a controller, and the overlay networks that each uses.
     live: Mutex<BTreeMap<String, BTreeSet<String>>>,
     /// See [`Executor::set_busy_tasks`].
@@ -94,7 +95,7 @@ impl EngineExecutor {
             volume_tasks,
             removed_writers: RemovedWriters::default(),
             file_users: project_files::Users::default(),
-            file_versions: project_files::Versions::default(),
+            file_deployments: project_files::Deployments::default(),
             engine,
             puller: Puller::new(images, config.prefer_local_images),
             extras: config.extras,

@@ -96,7 +96,11 @@ pub fn update(tx: &mut Tx, request: UpdateSecretRequest) -> Answer<UpdateSecretR
         .annotations
         .as_ref()
         .and_then(|it| it.labels.get(STACK));
-    let deployed_stack = stack.filter(|_| !spec.data.is_empty()).cloned();
+    // A client compares its content with a staged version's in this way, which must not activate that.
+    let is_staged = secret.annotations().is_some_and(crate::versions::is_staged);
+    let deployed_stack = stack
+        .filter(|_| !spec.data.is_empty() && !is_staged)
+        .cloned();
     if deployed_stack.is_some()
         && let Some(newest) = crate::versions::newest_secret(tx, &name(&stored).unwrap_or_default())
         && newest.id != secret.id

@@ -8,7 +8,7 @@ use skep_objects::volume_moves::{Phase, Progress};
 use skep_store::View;
 use skep_store::records::{Json, NamedRecord, Record};
 
-use super::names::{Read, describe, hostname, is_path};
+use super::names::{Read, describe, hostname, is_group, is_path};
 use super::slot::DataSlot;
 use crate::volumes::replicated::state;
 
@@ -96,8 +96,12 @@ impl DataMove {
     }
 
     fn includes(&self, slot: &DataSlot) -> bool {
+        let groups = self.sources.iter().filter(|source| is_group(source));
         self.slots.contains(&(slot.service.id.clone(), slot.number))
-            || self.volumes().any(|it| slot.use_of(it).is_some())
+            || self
+                .volumes()
+                .chain(groups)
+                .any(|it| slot.use_of(it).is_some())
     }
 
     /// Those that are copied.

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 use skep_objects::capabilities::Capability;
+use skep_objects::ids::new_id;
 use skep_objects::local_data::storage::Storage;
 use skep_objects::swarmkit::Node;
 use skep_objects::volume_moves::Content;
@@ -165,6 +166,20 @@ impl NamedRecord for PathSearch {
 impl PathSearch {
     /// How long its answers are valid for new tasks.
     pub const VALID_SECONDS: i64 = 60;
+
+    /// Asks all nodes.
+    #[must_use]
+    pub fn new(view: &View, path: &str, now: i64) -> Self {
+        let nodes = view.nodes();
+        let able = nodes.filter(|node| node.supports(Capability::LocalData));
+        Self {
+            id: new_id(),
+            path: path.to_owned(),
+            begun: now,
+            pending: able.map(|node| node.id.clone()).collect(),
+            answers: BTreeMap::new(),
+        }
+    }
 
     pub fn of(view: &View, path: &str) -> Read<Option<Self>> {
         Self::get(view, &prefix("path-search", path))

@@ -8,6 +8,7 @@ use skep_objects::swarmkit::{Service, ServiceSpec, Task, TaskSpec};
 use skep_store::View;
 
 use super::claim::{Claim, has_never_run};
+use super::copied_mounts::keep_for_docker;
 use super::mounts::expand;
 use super::names::{Read, describe};
 use super::placement::last_placed;
@@ -23,6 +24,10 @@ pub fn warnings(view: &View, spec: &ServiceSpec) -> Read<Vec<String>> {
         return Ok(Vec::new());
     };
     let current = service.spec.as_ref().and_then(|spec| spec.task.as_deref());
+    let mut spec = spec.clone();
+    if let Some(old) = &service.spec {
+        keep_for_docker(&mut spec, old);
+    }
     let mut lines = BTreeSet::new();
     for slot in DataSlot::all_of(view, service) {
         for claim in dropped(view, &slot, current, spec.task.as_deref())? {

@@ -6,11 +6,12 @@
 //! - [`placement`] tells the scheduler where a task has to run, and [`recording`] stores where it went.
 //! - [`data_move`] is the state of a move, which the orchestrator advances.
 //! - [`restore`] adapts these records to a backup, and [`doubt`] checks its claims against the nodes.
-//! - [`left_behind`] finds the data that a new spec no longer mounts.
+//! - [`left_behind`] finds the data that a new spec no longer mounts, and [`copied_mounts`] keeps it if Docker's CLI drops it.
 //!
 //! **Invariant.** The node of a claim on data changes only by a move, or together with a note of what is left behind.
 
 pub mod claim;
+pub mod copied_mounts;
 pub mod data_move;
 pub mod doubt;
 pub mod inventory;

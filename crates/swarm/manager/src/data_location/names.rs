@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 
 use sha2::{Digest as _, Sha256};
+use skep_objects::local_data::GROUP_PREFIX;
 use skep_store::View;
 use skep_store::records::UnreadableRecord;
 
@@ -25,12 +26,19 @@ pub fn is_path(source: &str) -> bool {
     source.starts_with('/')
 }
 
-/// `volume data` or `directory /srv/data`.
+/// Whether the source has no files, and only keeps the services that list it on one node.
+#[must_use]
+pub fn is_group(source: &str) -> bool {
+    source.starts_with(GROUP_PREFIX)
+}
+
+/// `volume data`, `directory /srv/data` or `group shop_vpn`.
 #[must_use]
 pub fn describe(source: &str) -> String {
-    match is_path(source) {
-        true => format!("directory {source}"),
-        false => format!("volume {source}"),
+    match source.strip_prefix(GROUP_PREFIX) {
+        Some(group) => format!("group {group}"),
+        None if is_path(source) => format!("directory {source}"),
+        None => format!("volume {source}"),
     }
 }
 

@@ -14,7 +14,7 @@ use super::claim::Claim;
 use super::data_move::DataMove;
 use super::doubt::{choice, compare_copies, is_in_doubt};
 use super::mounts::DataUse;
-use super::names::{Read, describe};
+use super::names::{Read, describe, is_group};
 use super::reports::{time_after, updated_at, wait_for_reports};
 use super::search::{Found, find};
 use super::slot::{DataSlot, lost_after, own_lost_after};
@@ -85,9 +85,15 @@ pub fn decide(
             Found::Nothing => {}
         }
     }
-    let first = claims
-        .iter()
-        .min_by_key(|(is_new, data, claim)| (!data.is_data(), claim.vanished.is_none(), *is_new));
+    let first = claims.iter().min_by_key(|(is_new, data, claim)| {
+        let has_no_files = is_group(&data.source);
+        (
+            !data.is_data(),
+            has_no_files,
+            claim.vanished.is_none(),
+            *is_new,
+        )
+    });
     let Some((_, data, claim)) = first else {
         return Ok(hint.map_or(Decision::Anywhere, Decision::Try));
     };
@@ -186,6 +192,9 @@ fn time_left(
     is_moving: bool,
     now: Moment,
 ) -> Read<Duration> {
+    if is_group(&data.source) {
+        return Ok(Duration::ZERO);
+    }
     let is_moving = is_moving && data.is_data();
     let mut limit = if is_moving {
         own_lost_after(&slot.service).unwrap_or(Duration::MAX)

@@ -11,7 +11,7 @@ use super::claim::{Claim, FailedStarts, Tentative, has_never_run};
 use super::inventory::{Inventory, NodeVolume, PathSearch};
 use super::left_behind::dropped_by;
 use super::mounts::DataUse;
-use super::names::{Read, is_path};
+use super::names::{Read, is_group, is_path};
 use super::search::{first_claim, new_claim, valid};
 use super::slot::DataSlot;
 use crate::transitions::is_live;
@@ -69,7 +69,8 @@ fn note(tx: &mut Tx, slot: &DataSlot, data: &DataUse, task: &Task) -> Result<(),
 fn claim_at_first_start(tx: &Tx, slot: &DataSlot, data: &DataUse, task: &Task) -> Read<Claim> {
     let mut claim = first_claim(tx, slot, data, &task.node_id, tx.now().seconds)?;
     claim.is_data = slot.keeps_as_data(data);
-    if claim.began_empty && data.is_created && task.service_id == slot.service.id {
+    let is_empty_volume = claim.began_empty && data.is_created && !is_group(&data.source);
+    if is_empty_volume && task.service_id == slot.service.id {
         claim.replaces = dropped_by(tx, slot, task)?;
     }
     Ok(claim)
@@ -117,7 +118,8 @@ fn claim_without_copy(
         NodeVolume::storage_on(tx, &data.source, &task.node_id) == Some(Storage::HostPath);
     let may_be_shared = is_path(&data.source) || data.is_host_path && is_linked_there;
     let is_own_volume = data.is_written && !may_be_shared && !is_common;
-    if data.is_data() || is_own_volume || previous.has_failed_too_often(task) {
+    let has_data = data.is_data() && !is_group(&data.source);
+    if has_data || is_own_volume || previous.has_failed_too_often(task) {
         claim
             .left_on
             .insert(previous.node.clone(), previous.hostname.clone());
@@ -189,6 +191,9 @@ fn is_absent(view: &View, data: &DataUse, task: &Task) -> Read<bool> {
     if is_path(&data.source) {
         let mut mounts = mounts(task.spec.as_deref()).iter();
         return Ok(data.is_shared && mounts.all(|mount| Storage::of_mount(mount).1 != data.source));
+    }
+    if is_group(&data.source) {
+        return Ok(false);
     }
     let has_reported = Inventory::of(view, &task.node_id)?.is_some();
     Ok(has_reported && !NodeVolume::is_on(view, &data.source, &task.node_id))

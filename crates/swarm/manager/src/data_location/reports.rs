@@ -4,8 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use prost_types::Timestamp;
-use skep_objects::capabilities::Capability;
-use skep_objects::ids::new_id;
 use skep_objects::swarmkit::{Node, Task, node_status::State};
 use skep_store::records::NamedRecord as _;
 use skep_store::{StoreObject as _, Tx, TxError, View};
@@ -14,7 +12,7 @@ use super::claim::Claim;
 use super::doubt::is_in_doubt;
 use super::inventory::{Inventory, PathSearch};
 use super::mounts::DataUse;
-use super::names::{Read, hostname, is_path};
+use super::names::{Read, hostname, is_group, is_path};
 use super::slot::{DataSlot, lost_after};
 use crate::clock::Moment;
 use crate::volumes::replicated::state;
@@ -54,7 +52,7 @@ pub(super) fn wait_for_reports(
                 };
                 brief_wait = brief_wait.max(timeout.saturating_sub(age));
             }
-        } else if data.is_data() {
+        } else if data.is_data() && !is_group(&data.source) {
             for node in silent_nodes(tx, own)? {
                 brief_wait = brief_wait.max(REPORT_TIMEOUT.saturating_sub(age));
                 let silence = now.since(&updated_at(node).unwrap_or_default());
@@ -116,17 +114,7 @@ fn awaits_search(tx: &mut Tx, slot: &DataSlot, data: &DataUse) -> Result<bool, T
         (now - PathSearch::VALID_SECONDS).max(deployed.unwrap_or_default().seconds.min(now));
     let search = stored
         .filter(|it| it.begun >= oldest)
-        .unwrap_or_else(|| PathSearch {
-            id: new_id(),
-            path: data.source.clone(),
-            begun: now,
-            pending: tx
-                .nodes()
-                .filter(|it| it.supports(Capability::LocalData))
-                .map(|it| it.id.clone())
-                .collect(),
-            answers: Default::default(),
-        });
+        .unwrap_or_else(|| PathSearch::new(tx, &data.source, now));
     search.put(tx)?;
     Ok(search
         .pending

@@ -12,7 +12,7 @@ use skep_store::{StoreObject as _, View};
 
 use super::claim::Claim;
 use super::mounts::{DataUse, SlotMounts, expand, task_slot};
-use super::names::Read;
+use super::names::{Read, is_group};
 use crate::named::{labels, labels_of_swarm};
 use crate::transitions::is_live;
 
@@ -80,6 +80,14 @@ impl DataSlot {
     #[must_use]
     pub fn has_data(&self) -> bool {
         self.uses.iter().any(DataUse::is_data)
+    }
+
+    /// A group without files has nothing to wait for on a node that is down.
+    #[must_use]
+    pub fn has_files_as_data(&self) -> bool {
+        self.uses
+            .iter()
+            .any(|data| data.is_data() && !is_group(&data.source))
     }
 
     /// Whether its claim on this is to count as data from now on. Scaling down does not make data of the surplus slots' volumes.

@@ -55,7 +55,7 @@ pub fn stay(service: &Service, task: &Task, view: &View, now: Moment) -> Option<
         return (waited < limit && !task.has_stopped()).then(|| Stay::For(limit - waited));
     }
     let data = DataSlot::of_task(view, task);
-    let has_data = data.is_some_and(|slot| slot.has_data());
+    let has_data = data.is_some_and(|slot| slot.has_files_as_data());
     let mut limit = lost_after(view, service, has_data || is_scheduled(task, view));
     if own_lost_after(service).is_none() && !can_run_twice(service, task, view) {
         limit = limit.max(STALL_TOLERANCE);

@@ -7,10 +7,10 @@ use std::time::Duration;
 use skep_lease::replica_set::mounts;
 use skep_objects::bound_ports;
 use skep_objects::problems::VOLUME_IN_USE;
-use skep_objects::project_files::NOT_COPIED;
+use skep_objects::project_files;
 use skep_objects::project_snapshot::ProjectSnapshot;
 use skep_objects::swarmkit::node_spec::Availability;
-use skep_objects::swarmkit::{Node, Task, TaskState};
+use skep_objects::swarmkit::{Node, ProjectFilesState, Task, TaskState};
 use skep_store::records::Record as _;
 use skep_store::{Event, Object, TxError, View};
 use skep_template::task::service_name;
@@ -19,6 +19,7 @@ use super::assign::ASSIGNED;
 use super::filter::{Refusal, Refusals, Requirements};
 use super::groups::with_problem;
 use super::nodes::{NodeIndex, NodeState};
+use super::stacks::StackRecord;
 use super::{GroupKey, Scheduler, group_key, requirements};
 use crate::clock::MonotonicTime;
 use crate::data_location::claim::{Claim, has_never_run};
@@ -47,15 +48,19 @@ impl Scheduler {
         tasks: Vec<String>,
         pass: &mut Pass<'_>,
     ) -> Result<Vec<String>, TxError> {
+        if let Some(first) = tasks.first().and_then(|id| pass.tx.task(id)).cloned() {
+            super::projects::renew_home(pass.tx, &first)?;
+        }
         let mut free = Vec::new();
         for id in tasks {
             let Some(task) = pass.tx.task(&id).cloned() else {
                 continue;
             };
             let Some(slot) = DataSlot::of_task(pass.tx, &task) else {
-                match self.place_at_last_node(&task, pass)? {
-                    true => self.forget(key, &task),
-                    false => free.push(id),
+                if self.place_without_data(&task, false, pass)? {
+                    self.forget(key, &task);
+                } else {
+                    free.push(id);
                 }
                 continue;
             };
@@ -94,8 +99,9 @@ impl Scheduler {
             ..requirements(task)
         };
         let is_allowed = |node: &Node| needs.kind.meets_constraints(node);
+        let is_in_group = slot.uses.iter().any(|data| data.is_shared);
         match decide(pass.tx, slot, task, &is_allowed, pass.now)? {
-            Decision::Anywhere => self.place_at_last_node(task, pass),
+            Decision::Anywhere => self.place_without_data(task, is_in_group, pass),
             Decision::Wait(why, time) => {
                 let due = (time != Duration::MAX).then(|| pass.now.monotonic + time);
                 self.data_waiters.deadline =
@@ -103,7 +109,9 @@ impl Scheduler {
                 self.wait(task, "", &why, pass)
             }
             Decision::Try(node) if was_rejected(slot.tasks(pass.tx), &node) => Ok(false),
-            Decision::Try(node) | Decision::Prefer(node) => self.prefer(task, &node, needs, pass),
+            Decision::Try(node) | Decision::Prefer(node) => Ok(self
+                .prefer(task, &node, needs, pass)?
+                || self.place_in_project(task, is_in_group, pass)?),
             Decision::Avoid(node) => {
                 let (service, version) = group_key(task);
                 self.cluster
@@ -114,11 +122,24 @@ impl Scheduler {
         }
     }
 
+    fn place_without_data(
+        &mut self,
+        task: &Task,
+        is_in_group: bool,
+        pass: &mut Pass<'_>,
+    ) -> Result<bool, TxError> {
+        if has_replicated_volume(pass.tx, task) {
+            return Ok(false);
+        }
+        Ok(self.place_at_last_node(task, pass)?
+            || self.place_in_project(task, is_in_group, pass)?)
+    }
+
     /// A slot prefers the node on which it last ran if a program there may use its bound port, or for a snapshot of its files.
     fn place_at_last_node(&mut self, task: &Task, pass: &mut Pass<'_>) -> Result<bool, TxError> {
         let stays =
             !bound_ports::of(task.spec.as_deref()).is_empty() || needs_snapshot(pass.tx, task);
-        if !stays || has_replicated_volume(pass.tx, task) {
+        if !stays {
             return Ok(false);
         }
         let earlier = Vec::from_iter(pass.tx.tasks_by_slot(&task.service_id, task.slot).cloned());
@@ -138,7 +159,11 @@ impl Scheduler {
     }
 
     /// Also returns how many tasks of the service the node has.
-    fn state_of(&mut self, node: &str, task: &Task) -> Option<(NodeIndex, &NodeState, u32)> {
+    pub(super) fn state_of(
+        &mut self,
+        node: &str,
+        task: &Task,
+    ) -> Option<(NodeIndex, &NodeState, u32)> {
         let (service, at) = (
             self.cluster.service_index(&task.service_id),
             self.cluster.node_index(node)?,
@@ -150,7 +175,7 @@ impl Scheduler {
         ))
     }
 
-    fn prefer(
+    pub(super) fn prefer(
         &mut self,
         task: &Task,
         node: &str,
@@ -234,7 +259,7 @@ impl Scheduler {
         self.assign(task, at, needs, ASSIGNED, pass).map(|()| true)
     }
 
-    fn wait(
+    pub(super) fn wait(
         &mut self,
         task: &Task,
         room_on: &str,
@@ -259,6 +284,7 @@ impl Scheduler {
             Inventory::name_in,
             NodeVolume::name_in,
             PathSearch::name_in,
+            StackRecord::name_in,
         ];
         let woken = match event.object() {
             _ if self.data_waiters.by_node.is_empty() => return,
@@ -307,11 +333,7 @@ fn snapshot_of(task: &Task) -> Option<ProjectSnapshot> {
 
 /// Whether the earlier task has taken or restored the snapshot that this one names.
 fn had_snapshot_for(earlier: &Task, task: &Task) -> bool {
-    let had_files = earlier
-        .status
-        .as_ref()
-        .is_none_or(|it| !it.err.contains(NOT_COPIED));
-    had_files
+    project_files::state(earlier) == ProjectFilesState::AsDeployed
         && snapshot_of(earlier)
             .zip(snapshot_of(task))
             .is_some_and(|(had, wanted)| had.id == wanted.id)
@@ -333,7 +355,7 @@ fn needs_snapshot(view: &View, task: &Task) -> bool {
 }
 
 /// Whether the last of these tasks could not start on the node.
-fn was_rejected<'a>(tasks: impl Iterator<Item = &'a Arc<Task>>, node: &str) -> bool {
+pub(super) fn was_rejected<'a>(tasks: impl Iterator<Item = &'a Arc<Task>>, node: &str) -> bool {
     last_placed(tasks).is_some_and(|it| it.node_id == node && it.has_stopped() && has_never_run(it))
 }
 

@@ -16,7 +16,9 @@ mod local_data;
 pub mod nodes;
 pub mod place;
 mod preassigned;
+mod projects;
 mod replicated;
+pub mod stacks;
 mod volume_groups;
 mod volumes;
 

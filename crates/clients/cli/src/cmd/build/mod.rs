@@ -15,6 +15,8 @@ mod secrets;
 mod session;
 mod source;
 
+use std::collections::BTreeMap;
+
 use crate::context::Context;
 use crate::error::CliError;
 use crate::grammar::{Arity, Command, command, parse};
@@ -38,7 +40,7 @@ pub(super) const COMMANDS: &[Command] = &[
         "Run a Dockerfile to make an image",
         Arity::Exactly(1),
         FLAGS,
-        |c, m| Box::pin(run::build(c, m)),
+        |c, m| Box::pin(run::build(c, m, BTreeMap::new())),
     ),
     command(
         "builder prune",
@@ -55,10 +57,11 @@ pub(super) const COMMANDS: &[Command] = &[
 pub(super) async fn with_arguments(
     context: &Context,
     arguments: &[String],
+    secrets: BTreeMap<String, Vec<u8>>,
     quiet: bool,
 ) -> Result<(), CliError> {
     let words = [&[format!("--quiet={quiet}")], arguments].concat();
     let matches =
         parse(&COMMANDS[0], "build", &words).map_err(|error| CliError::new(error.to_string()))?;
-    run::build(context, &matches).await
+    run::build(context, &matches, secrets).await
 }

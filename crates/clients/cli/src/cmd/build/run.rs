@@ -23,7 +23,15 @@ use crate::grammar::Matches;
 /// HTTP/2 in a connection that begins with HTTP/1.
 const PROTOCOL: &str = "h2c";
 
-pub(super) async fn build(context: &Context, matches: &Matches) -> Result<(), CliError> {
+/// `given` has the content of further secrets, by their ids.
+pub(super) async fn build(
+    context: &Context,
+    matches: &Matches,
+    given: BTreeMap<String, Vec<u8>>,
+) -> Result<(), CliError> {
+    let mut secrets = secrets::secrets(matches.list("secret"))?;
+    let given = given.into_iter();
+    secrets.extend(given.map(|(id, content)| (id, secrets::SecretSource::Content(content))));
     let display = Display::from_flag(matches.text("progress"), matches.flag("quiet"))?;
     let outputs = Outputs::from_flags(matches)?;
     let mut source = BuildSource::from_flags(matches)?;
@@ -31,7 +39,7 @@ pub(super) async fn build(context: &Context, matches: &Matches) -> Result<(), Cl
     let request = solve_request(context, matches, &source, &outputs)?;
     let session = Session::new(SessionResources {
         folders: source.folders.clone(),
-        secrets: secrets::secrets(matches.list("secret"))?,
+        secrets,
         agents: secrets::ssh_agents(matches.list("ssh"))?,
         credentials: crate::credentials::all(context),
         upload: Mutex::new(source.upload.take()),

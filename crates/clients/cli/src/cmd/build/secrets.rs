@@ -11,12 +11,15 @@ use crate::opts::fields;
 pub(super) enum SecretSource {
     File(PathBuf),
     Variable(String),
+    /// A stack file has supplied it.
+    Content(Vec<u8>),
 }
 
 impl SecretSource {
     pub fn read(&self) -> std::io::Result<Vec<u8>> {
         match self {
             Self::File(path) => std::fs::read(path),
+            Self::Content(content) => Ok(content.clone()),
             Self::Variable(name) => Ok(env(name).unwrap_or_default().into_bytes()),
         }
     }

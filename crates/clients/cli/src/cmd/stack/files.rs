@@ -14,19 +14,30 @@ use crate::error::CliError;
 /// The versions that services will refer to, by name in the file.
 pub(super) type ObjectVersions = BTreeMap<String, Version>;
 
-/// Creates missing objects, and a new version if the content has changed. Otherwise it updates the labels.
+/// Creates missing objects, and a new version if the content has changed. Otherwise it updates the labels. With `stages`, the
+/// new versions wait for their release. `created` gets the ids of all that is new.
 pub(super) async fn deploy(
     context: &Context,
     kind: &str,
     bodies: &[Value],
+    stages: bool,
+    created: &mut Vec<String>,
 ) -> Result<ObjectVersions, CliError> {
     let mut objects = ObjectVersions::new();
     for body in bodies {
         let name = text(body, "/Name").to_owned();
-        let version = match versions::newest(context, kind, &name).await? {
-            Some(known) => update(context, kind, &name, known, body).await?,
-            None => create(context, kind, &name, body).await?,
+        let known = versions::versions(context, kind, &name).await?;
+        let version = if known.is_empty() {
+            create(context, kind, &name, body).await?
+        } else {
+            let updated = update(context, kind, &known, body, stages).await;
+            updated.map_err(|error| {
+                CliError::new(format!("failed to update {kind} {name}: {}", error.message))
+            })?
         };
+        if known.iter().all(|old| old.id() != version.id()) {
+            created.push(version.id().to_owned());
+        }
         objects.insert(name, version);
     }
     Ok(objects)
@@ -51,14 +62,36 @@ async fn create(
     Ok(Version { number: 1, object })
 }
 
-/// Only the daemon knows whether the content of a secret has changed. It refuses the update then.
 async fn update(
     context: &Context,
     kind: &str,
-    name: &str,
-    known: Version,
+    known: &[Version],
     body: &Value,
+    stages: bool,
 ) -> Result<Version, CliError> {
+    // After a failed hook, the database that it needed may have a staged version already.
+    let staged = known
+        .iter()
+        .filter(|old| stages && old.number == versions::STAGED);
+    for old in known.last().into_iter().chain(staged) {
+        if has_content(context, kind, old, body).await? {
+            return Ok(old.clone());
+        }
+    }
+    let name = text(body, "/Name");
+    let version = versions::create(context, kind, name, known, stages, body.clone()).await?;
+    let number = version.name().rsplit('v').next().unwrap_or_default();
+    context.report(&format!("Updating {kind} {name} (version {number})"));
+    Ok(version)
+}
+
+/// Only the daemon knows whether the content of a secret has changed. It refuses the update of its labels then.
+async fn has_content(
+    context: &Context,
+    kind: &str,
+    known: &Version,
+    body: &Value,
+) -> Result<bool, CliError> {
     let mut same = body.clone();
     same["Name"] = known.name().into();
     for label in [versions::VERSION_OF_LABEL, versions::VERSION_LABEL] {
@@ -72,20 +105,9 @@ async fn update(
         &[("version", &index)],
     );
     match context.client.post(&path, &same).await {
-        Ok(_) => Ok(known),
-        Err(error) if versions::is_change_of_content(&error) => {
-            let number = known.number + 1;
-            context.report(&format!("Updating {kind} {name} (version {number})"));
-            versions::create(context, kind, name, number, body.clone())
-                .await
-                .map_err(|error| {
-                    CliError::new(format!("failed to update {kind} {name}: {}", error.message))
-                })
-        }
-        Err(error) => Err(CliError::new(format!(
-            "failed to update {kind} {name}: {}",
-            error.message
-        ))),
+        Ok(_) => Ok(true),
+        Err(error) if versions::is_change_of_content(&error) => Ok(false),
+        Err(error) => Err(error),
     }
 }
 

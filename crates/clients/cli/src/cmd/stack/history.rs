@@ -2,11 +2,14 @@
 
 use serde_json::json;
 use skep_client::escape;
+use skep_objects::api::node::Node;
+use skep_objects::capabilities::Capability;
 use skep_objects::ids::new_id;
 use skep_objects::release::{Release, RollbackRequest, State};
 
-use super::deploy::manager_only;
+use super::deployment::manager_only;
 use super::{checked_name, release};
+use crate::cmd::origin;
 use crate::cmd::releases::Releases;
 use crate::cmd::typed::get;
 use crate::context::Context;
@@ -27,9 +30,18 @@ pub(super) async fn history(context: &Context, matches: &Matches) -> Result<(), 
     };
     match matches.text("format") {
         "" | "table" => {
-            let header = ["RELEASE", "CREATED", "STATE", "DESCRIPTION", "CHANGED"]
-                .map(str::to_owned)
-                .to_vec();
+            let header = [
+                "RELEASE",
+                "CREATED",
+                "STATE",
+                "DESCRIPTION",
+                "CHANGED",
+                "BY",
+                "COMMIT",
+                "MESSAGE",
+            ]
+            .map(str::to_owned)
+            .to_vec();
             print!(
                 "{}",
                 table(&Vec::from_iter(
@@ -40,6 +52,9 @@ pub(super) async fn history(context: &Context, matches: &Matches) -> Result<(), 
             );
             if number.is_some() {
                 println!("\n{}", newest.log.join("\n"));
+            }
+            for warning in &newest.warnings {
+                println!("\nRelease {}: {warning}", newest.number);
             }
             if !newest.error.is_empty() {
                 println!("\nRelease {}: {}", newest.number, newest.error);
@@ -63,16 +78,21 @@ fn row(release: &Release, failed: &[u64]) -> Vec<String> {
         Some(_) => ", rolled back",
         None => "",
     };
-    vec![
+    [
         release.number.to_string(),
         of_unix(release.created),
         format!(
             "{}{undone}",
             json!(release.state).as_str().unwrap_or_default()
         ),
-        release.description.replace(char::is_control, " "),
+        release.description.clone(),
         release.changed.join(", "),
+        release.origin.user.clone(),
+        release.origin.commit.clone(),
+        release.origin.message.clone(),
     ]
+    .map(|cell| cell.replace(char::is_control, " "))
+    .to_vec()
 }
 
 pub(super) async fn rollback(context: &Context, matches: &Matches) -> Result<(), CliError> {
@@ -86,8 +106,23 @@ pub(super) async fn rollback(context: &Context, matches: &Matches) -> Result<(),
         request_id: new_id(),
         release: release_number(matches)?,
         timeout_seconds: release::timeout_seconds(matches),
+        origin: origin::of_caller(None, matches.text("message")),
+        notify: matches.flag("notify"),
+        keep_secrets: matches.flag("keep-secrets"),
     };
     manager_only(context).await?;
+    if request.keep_secrets || request.notify {
+        // An older manager would ignore them.
+        let nodes: Vec<Node> = get(&context.client, "/nodes").await?;
+        if nodes
+            .iter()
+            .any(|node| node.manager_status.is_some() && node.lacks(Capability::Stacks))
+        {
+            return Err(CliError::new(
+                "--keep-secrets and --notify need a newer skep on all managers",
+            ));
+        }
+    }
     let accepted = releases.post("rollback", &request).await.map_err(explain)?;
     release::follow(releases, accepted).await
 }

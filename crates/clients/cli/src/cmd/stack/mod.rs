@@ -1,10 +1,9 @@
 //! `stack`: services, networks, secrets and configs out of one file.
 
 mod builds;
-mod compose_defaults;
-mod data_labels;
 mod dependencies;
 mod deploy;
+mod deployment;
 mod differences;
 mod digests;
 mod dry_run;
@@ -13,8 +12,11 @@ mod files;
 mod history;
 mod list;
 mod logs;
+
 mod plan;
+mod project;
 mod prune;
+mod record;
 mod release;
 mod released_labels;
 mod remove;
@@ -26,7 +28,7 @@ mod volumes;
 use serde_json::json;
 pub use stack_text::StackText;
 
-use crate::compose::{Dialect, LoadOptions, NAMESPACE_LABEL, load};
+use crate::compose::{Dialect, LoadOptions, NAMESPACE_LABEL, default_files, load};
 use crate::context::Context;
 use crate::error::CliError;
 use crate::grammar::{Arity, Command, Matches, command};
@@ -50,7 +52,11 @@ pub(super) const COMMANDS: &[Command] = &[
 --dialect string=auto
 --dry-run
 --env-file list
+--files string
+-m, --message string
+--notify
 --profile list
+--queue
 --wait-timeout duration=5m0s",
         |c, m| Box::pin(deploy::run(c, m)),
     ),
@@ -78,12 +84,21 @@ pub(super) const COMMANDS: &[Command] = &[
         |c, m| Box::pin(history::history(c, m)),
     ),
     command(
+        "stack inspect",
+        &[],
+        "[OPTIONS] STACK",
+        "Show a stack's dialect, home and directory",
+        Arity::Exactly(1),
+        "--format string\n--source",
+        |c, m| Box::pin(record::inspect(c, m)),
+    ),
+    command(
         "stack rollback",
         &[],
         "[OPTIONS] STACK [RELEASE]",
         "Return a stack to its last good release, or to another one",
         Arity::Between(1, 2),
-        "-d, --detach\n-q, --quiet\n--wait-timeout duration",
+        "-d, --detach\n--keep-secrets\n-m, --message string\n--notify\n-q, --quiet\n--wait-timeout duration",
         |c, m| Box::pin(history::rollback(c, m)),
     ),
     command(
@@ -154,8 +169,13 @@ fn load_options(matches: &Matches) -> Result<LoadOptions, CliError> {
         let lists = matches.list(flag).iter().flat_map(|list| list.split(','));
         lists.map(str::to_owned).collect()
     };
+    let mut files = texts("compose-file");
+    if files.is_empty() && crate::program::is_skep() {
+        files = default_files(&crate::caller::working_dir()?, &texts("env-file"))?;
+        files.iter().for_each(|file| eprintln!("Using {file}"));
+    }
     Ok(LoadOptions {
-        files: texts("compose-file"),
+        files,
         text: None,
         stack: None,
         ignores_dotenv: false,

@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use skep_objects::api::{network::Network, secret::Secret, service::Service};
 
-use super::data_labels::mounts;
 use super::of_stack;
 use super::remove::{list, sorted};
 use super::services::Deployment;
@@ -16,6 +15,7 @@ use crate::cmd::versions;
 use crate::compose::Stack;
 use crate::context::Context;
 use crate::error::{CliError, ErrorCause, cause_of};
+use crate::json::elements;
 
 /// How long tasks of removed services may hold on to a network.
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -37,7 +37,11 @@ pub(super) async fn services(context: &Context, name: &str, stack: &Stack) -> Re
 
 /// Names the data of the services that pruning removes, unless another service of the file mounts it.
 pub(super) async fn warn_of_left_data(context: &Context, stack: &Stack, running: &[Value]) {
-    let mounted = Vec::from_iter(stack.services.iter().flat_map(mounts));
+    let containers = stack
+        .services
+        .iter()
+        .map(|spec| &spec["TaskTemplate"]["ContainerSpec"]);
+    let mounted = Vec::from_iter(containers.flat_map(|container| elements(&container["Mounts"])));
     for service in running {
         let name = text(service, "/Spec/Name");
         if stack.services.iter().any(|spec| spec["Name"] == name) {
@@ -119,7 +123,7 @@ pub(super) async fn unwanted(
 }
 
 /// A network stays in use until the last task of a removed service has ended.
-async fn remove(context: &Context, kind: &str, id: &str) -> Result<(), CliError> {
+pub(super) async fn remove(context: &Context, kind: &str, id: &str) -> Result<(), CliError> {
     let deadline = Instant::now() + REMOVAL_TIMEOUT;
     loop {
         match context.client.delete(&format!("/{kind}s/{id}")).await {

@@ -5,9 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures::future::try_join_all;
 use serde_json::Value;
 use skep_objects::api::task::Task;
-use skep_objects::release::{Accepted, Dependencies, Options, ReleaseRequest, ServiceRequest};
+use skep_objects::release::{
+    Accepted, Dependencies, Options, ReleaseRequest, ServiceRequest, StackRequest,
+};
 use skep_objects::swarmkit::TaskState;
 
+use super::project::Prepared;
 use super::services::{Deployment, find, keep_image};
 use super::{of_stack, remove};
 use crate::cmd::objects::text;
@@ -39,7 +42,21 @@ pub(super) async fn check(
     stack: &Stack,
     running: &[Value],
     options: &Options,
+    project: &Prepared,
 ) -> Result<bool, CliError> {
+    let flags = [
+        ("--queue", options.queue),
+        ("--notify", options.notify),
+        ("--message", !options.origin.message.is_empty()),
+    ];
+    let new_flag = flags
+        .into_iter()
+        .find_map(|(flag, is_given)| is_given.then_some(flag));
+    if let Some(flag) = new_flag.filter(|_| project.record.is_none()) {
+        return Err(CliError::new(format!(
+            "{flag} needs a newer skep on all managers"
+        )));
+    }
     let services = stack.services.iter().map(|wanted| {
         let mut spec = wanted.clone();
         if let Some(service) = find(running, wanted)
@@ -59,21 +76,25 @@ pub(super) async fn check(
         networks: stack.networks.clone(),
         secrets: stack.secrets.clone(),
         configs: stack.configs.clone(),
+        stack: project.record.clone().map(|record| StackRequest {
+            record,
+            ..StackRequest::default()
+        }),
     };
-    let releases = Releases {
-        context,
-        stack: name,
-        quiet: true,
-        detaches: true,
-    };
-    match releases.post("check", &request).await {
+    let needs_release = options.atomic.then_some("--atomic").or(new_flag);
+    match Releases::quiet(context, name)
+        .post::<Accepted>("check", &request)
+        .await
+    {
         Ok(_) => Ok(true),
         Err(error) if !is_unsupported(&error) => Err(CliError::new(error.reason())),
-        Err(error) if options.atomic => Err(CliError::new(format!(
-            "--atomic needs releases of stacks: {}",
-            error.reason()
-        ))),
         Err(error) => {
+            if let Some(flag) = needs_release {
+                return Err(CliError::new(format!(
+                    "{flag} needs releases of stacks: {}",
+                    error.reason()
+                )));
+            }
             if error.status == Some(501) {
                 context.warn(&format!(
                     "WARNING: the services are updated one by one, because {}",
@@ -85,13 +106,13 @@ pub(super) async fn check(
     }
 }
 
-pub(super) async fn submit(
-    releases: Releases<'_>,
+/// Also returns warnings.
+pub(super) async fn request(
     deployment: &Deployment<'_>,
     stack: &Stack,
     running: &[Value],
     options: &Options,
-) -> Result<(), CliError> {
+) -> Result<(ReleaseRequest, Vec<String>), CliError> {
     let prepared = try_join_all(
         stack
             .services
@@ -109,9 +130,29 @@ pub(super) async fn submit(
             headers: service.headers,
         });
     }
-    let mut accepted = releases.post("releases", &request).await?;
-    accepted.warnings.splice(..0, warnings);
-    follow(releases, accepted).await
+    Ok((request, warnings))
+}
+
+/// With `--queue`, another release may have begun while this one was prepared.
+pub(super) async fn submit(
+    releases: Releases<'_>,
+    request: &ReleaseRequest,
+) -> Result<Accepted, CliError> {
+    if !request.options.queue {
+        return releases.post("releases", request).await;
+    }
+    let mut newest = releases.await_turn().await?;
+    loop {
+        match releases.post("releases", request).await {
+            Err(error) if error.status == Some(409) => {
+                let before = std::mem::replace(&mut newest, releases.await_turn().await?);
+                if newest == before {
+                    return Err(error);
+                }
+            }
+            submitted => return submitted,
+        }
+    }
 }
 
 /// Also prints the [`task_warnings`].

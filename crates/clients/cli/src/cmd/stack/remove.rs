@@ -64,6 +64,9 @@ pub(super) async fn remove(context: &Context, stack: &str) -> Result<(), CliErro
         }
     }
     if errors.is_empty() {
+        if crate::program::is_skep() {
+            super::project::remove_unused_images(context, stack, "0s").await;
+        }
         return Ok(());
     }
     join(errors).map_err(|error| {

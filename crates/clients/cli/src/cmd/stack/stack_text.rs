@@ -10,11 +10,10 @@ use skep_objects::release::Options;
 use tokio::sync::Semaphore;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
-use super::deploy::{
-    DeployOptions, SERVICES_TIMEOUT, add_compose_labels, deploy, external_networks, manager_only,
-    release_options,
-};
+use super::deploy::release_options;
+use super::deployment::{DeployOptions, SERVICES_TIMEOUT, deploy, external_networks, manager_only};
 use super::dry_run::DryRun;
+use super::project::{self, Prepared};
 use super::services::ImageResolution;
 use super::{checked_name, of_stack, running_dialect};
 use crate::caller::without_caller;
@@ -47,6 +46,8 @@ pub struct StackText {
     pub prunes: bool,
     /// Whether the deployment waits for its tasks, and is rolled back if it fails.
     pub is_atomic: bool,
+    /// Who deploys it. Empty for the user of this process.
+    pub user: String,
 }
 
 impl StackText {
@@ -97,9 +98,13 @@ impl StackText {
         }
     }
 
-    /// The stack as it would be deployed, and warnings. Only the text selects the dialect, so that permissions are checked
+    /// The stack as it would be deployed. Only the text selects the dialect, so that permissions are checked
     /// for the same [`Self::files`] that are deployed.
-    async fn prepare(&self, context: &Context) -> Result<(Vec<String>, Stack), CliError> {
+    async fn prepare(
+        &self,
+        context: &Context,
+        is_plan: bool,
+    ) -> Result<(Prepared, Stack), CliError> {
         let (mut warnings, mut stack, (dialect, fallback_reason)) = self.load().await?;
         manager_only(context).await?;
         external_networks(context, &stack).await?;
@@ -116,11 +121,21 @@ impl StackText {
                 "stack {name} follows the Compose Specification: remove \"version\" from the file"
             )));
         }
-        if running_dialect::is_project(dialect, &stack, &running) {
-            warnings
-                .extend(add_compose_labels(context, name, dialect, &mut stack, &running).await?);
-        }
-        Ok((warnings, stack))
+        let dialect = running_dialect::of_stack(dialect, &stack, &running);
+        warnings.extend(running_dialect::record(name, dialect, &mut stack, &running));
+        let request = project::Request {
+            name,
+            dialect,
+            running: &running,
+            files: None,
+            stack_file: None,
+            source: &self.text,
+            // The editor requests a plan whenever typing pauses, and a survey asks all nodes.
+            surveys: !is_plan || !stack.project_paths.is_empty(),
+        };
+        let mut prepared = project::prepare(context, request, &mut stack).await?;
+        prepared.warnings.splice(..0, warnings);
+        Ok((prepared, stack))
     }
 
     /// `None` if the managers do not support releases.
@@ -128,11 +143,16 @@ impl StackText {
         &self,
         context: &Context,
         stack: &Stack,
+        project: &Prepared,
     ) -> Result<Option<Options>, CliError> {
         let running = super::remove::list(context, "/services", &of_stack(&self.name)).await?;
-        let options = release_options(self.prunes, self.is_atomic);
+        let mut options = release_options(self.prunes, self.is_atomic);
+        options.origin.user.clone_from(&self.user);
+        if self.user.is_empty() && self.is_authors_process() {
+            options.origin = crate::cmd::origin::of_caller(None, "");
+        }
         let is_release =
-            super::release::check(context, &self.name, stack, &running, &options).await?;
+            super::release::check(context, &self.name, stack, &running, &options, project).await?;
         Ok(is_release.then_some(options))
     }
 
@@ -155,9 +175,9 @@ impl StackText {
         may_check_new_images: bool,
     ) -> Result<Value, CliError> {
         let context = self.context(client, unbounded_channel().0);
-        let (warnings, stack) = self.prepare(&context).await?;
+        let (project, stack) = self.prepare(&context, true).await?;
         if may_check_new_images {
-            self.checked_release(&context, &stack).await?;
+            self.checked_release(&context, &stack, &project).await?;
         }
         let dry_run = DryRun {
             context: &context,
@@ -168,7 +188,7 @@ impl StackText {
             check_timeout: IMAGE_CHECK_TIMEOUT,
         };
         let (of_images, changes) = dry_run.plan(&self.name, &stack, SERVICES_TIMEOUT).await?;
-        let warnings = [warnings, of_images].concat();
+        let warnings = [project.warnings, of_images].concat();
         Ok(json!({"Warnings": warnings, "Changes": changes, "Services": stack.services}))
     }
 
@@ -185,12 +205,24 @@ impl StackText {
         progress: UnboundedSender<String>,
     ) -> Result<(), CliError> {
         let context = &self.context(client, progress);
-        let (warnings, stack) = self.prepare(context).await?;
-        warnings.iter().for_each(|warning| context.warn(warning));
+        let (project, mut stack) = self.prepare(context, false).await?;
+        project
+            .warnings
+            .iter()
+            .for_each(|warning| context.warn(warning));
+        project
+            .notices
+            .iter()
+            .for_each(|notice| context.report(notice));
+        for image in &stack.built_images {
+            super::builds::require_last_build(context, image).await?;
+        }
         let options = DeployOptions {
-            release: self.checked_release(context, &stack).await?,
+            release: self.checked_release(context, &stack, &project).await?,
             resolve: ImageResolution::Always,
-            built: super::digests::Digests::new(),
+            builds: &[],
+            project,
+            source: self.text.clone(),
             running: None,
             registry_timeout: Some(SERVICES_TIMEOUT),
             with_auth: self.is_authors_process(),
@@ -199,6 +231,6 @@ impl StackText {
             prunes: self.prunes,
             detaches: !self.is_atomic,
         };
-        deploy(context, &self.name, &stack, &options).await
+        deploy(context, &self.name, &mut stack, &options).await
     }
 }

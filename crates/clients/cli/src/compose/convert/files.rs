@@ -1,9 +1,12 @@
 //! Converts the secrets and configs of a stack file, with their contents.
 
+use std::path::Path;
+
 use base64::Engine as _;
 use serde_json::{Map, Value, json};
 
 use super::Parts;
+use crate::compose::dotenv::Variables;
 use crate::compose::external_objects::external_name;
 use crate::error::{CliError, io_text};
 
@@ -26,7 +29,7 @@ pub(super) fn files(
             )));
         }
         if driver.is_empty() {
-            let data = content(parts, entry)
+            let data = content(entry, parts.dir, parts.variables)
                 .map_err(|error| CliError::new(format!("{kind} {key}: {}", error.message)))?;
             parts.variables.budget.spend(data.len())?;
             body["Data"] = base64::engine::general_purpose::STANDARD
@@ -44,17 +47,20 @@ pub(super) fn files(
 }
 
 /// Reads `content`, a variable of the caller or of `.env`, or a file.
-fn content(parts: &Parts<'_>, entry: &Value) -> Result<Vec<u8>, CliError> {
+pub(in crate::compose) fn content(
+    entry: &Value,
+    dir: &Path,
+    variables: &Variables,
+) -> Result<Vec<u8>, CliError> {
     let given = ["content", "environment", "file"].map(|key| entry[key].as_str());
     match given {
         [Some(content), None, None] => Ok(content.as_bytes().to_vec()),
-        [None, Some(name), None] => parts
-            .variables
+        [None, Some(name), None] => variables
             .get(name)
             .map(String::into_bytes)
             .ok_or_else(|| CliError::new(format!("environment variable {name:?} is not set"))),
         [None, None, Some(file)] if !file.is_empty() => {
-            let path = parts.dir.join(file);
+            let path = dir.join(file);
             crate::caller::read_file(&path).map_err(|error| {
                 CliError::new(format!("open {}: {}", path.display(), io_text(&error)))
             })

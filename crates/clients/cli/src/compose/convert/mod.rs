@@ -17,6 +17,7 @@ use serde_json::{Map, Value};
 use self::cluster_volumes::cluster_volumes;
 pub(super) use self::container::host_pairs;
 pub(super) use self::environment::environment_map;
+pub(super) use self::files::content as object_content;
 use self::files::files;
 use self::networks::networks;
 use super::depends::{Condition, conditions, order};
@@ -63,6 +64,8 @@ pub(crate) struct Stack {
     pub is_for_compose: bool,
     /// The network aliases that come from `container_name` and `links`.
     pub added_aliases: BTreeSet<String>,
+    /// The images that only a build can supply, because the file does not name them.
+    pub built_images: Vec<String>,
 }
 
 struct Parts<'a> {
@@ -182,6 +185,7 @@ pub(crate) fn convert(loaded: &StackFile, stack: &str) -> Result<Stack, CliError
         }
     }
     converted.project_dir = (!crate::caller::is_hidden()).then(|| loaded.dir.clone());
+    converted.built_images.clone_from(&loaded.built_images);
     converted.is_for_compose = loaded.is_for_compose;
     if loaded.dialect == Dialect::Compose {
         converted.added_aliases.clone_from(&loaded.added_aliases);

@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
-use skep_objects::HTTP_LABEL;
 use skep_objects::extras::Extra;
+use skep_objects::joined_services::JoinedServices;
+use skep_objects::{HTTP_LABEL, JOINS_LABEL};
 
 use super::container::container;
 use super::{IMAGE_LABEL, Parts, deploy};
+use crate::compose::joins;
 use crate::compose::long_forms::scalar_text;
 use crate::error::CliError;
 use crate::grammar::parse_bytes;
@@ -29,6 +31,13 @@ pub(super) fn convert(parts: &Parts<'_>, key: &str, service: &Value) -> Result<V
         "Networks": networks(parts, key, service)?,
         "ForceUpdate": 0,
     });
+    let joined = joined_services(parts, service);
+    if joined != JoinedServices::default() {
+        template["ContainerSpec"]["Labels"][JOINS_LABEL] = json!(joined).to_string().into();
+    }
+    if joined.network.is_some() {
+        template["Networks"] = json!([]);
+    }
     if let Some(policy) = deploy::restart_policy(service)? {
         template["RestartPolicy"] = policy;
     }
@@ -51,6 +60,17 @@ pub(super) fn convert(parts: &Parts<'_>, key: &str, service: &Value) -> Result<V
         }
     }
     Ok(spec)
+}
+
+/// With the names that they have in the swarm.
+fn joined_services(parts: &Parts<'_>, service: &Value) -> JoinedServices {
+    let mut joined = joins::of(service);
+    let namespaces = [&mut joined.network, &mut joined.ipc, &mut joined.pid];
+    let volumes = joined.volumes.iter_mut().map(|from| &mut from.service);
+    for name in namespaces.into_iter().flatten().chain(volumes) {
+        *name = parts.dns_name(name);
+    }
+    joined
 }
 
 /// Options without a driver are for the default driver of the node.

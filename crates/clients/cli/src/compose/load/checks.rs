@@ -5,10 +5,10 @@ use skep_objects::reference::Reference;
 
 use super::LoadOptions;
 use crate::compose::convert::environment_map;
-use crate::compose::depends;
 use crate::compose::dialect::{self, Dialect};
 use crate::compose::dotenv::Variables;
 use crate::compose::source::Source;
+use crate::compose::{depends, joins};
 use crate::error::CliError;
 use crate::program;
 
@@ -32,6 +32,11 @@ pub(super) fn check_services(
             profiles.push(String::new());
         }
         depends::activate(services, &profiles)?;
+        if options.is_shown {
+            joins::remove_empty_modes(services);
+        } else {
+            joins::resolve(services, &variables.budget)?;
+        }
         depends::check(services)?;
     } else {
         // Docker reads the `env_file`s first, so mistakes in them are reported first.

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use serde_json::{Map, Value, json};
 
 use self::checks::{check_same_version, check_services};
-pub(crate) use self::project::Project;
+pub(crate) use self::project::{NETWORK_MODE, Project};
 use super::builds::{self, Build};
 use super::dialect::Dialect;
 use super::dotenv::Variables;
@@ -66,6 +66,8 @@ pub(crate) struct StackFile {
     pub(super) variables: Variables,
     pub warnings: Vec<String>,
     pub builds: Vec<Build>,
+    /// The names that services with `build` and without `image` have got.
+    pub built_images: Vec<String>,
     /// Why the stack cannot work. A new stack is refused, and a running one gets a warning.
     pub defect: Option<String>,
     /// The network aliases that come from `container_name` and `links`.
@@ -116,14 +118,22 @@ fn load_as(
                 .map(|why| format!("Passing over: {why}")),
         );
     }
-    let mut builds = Vec::new();
+    let (mut builds, mut built_images) = (Vec::new(), Vec::new());
+    let (secrets, mut build_secrets) = (file["secrets"].clone(), BTreeSet::new());
     if let Some(Value::Object(services)) = file.get_mut("services") {
-        if options.builds {
-            builds::name_images(services, options.stack.as_deref().unwrap_or_default());
+        // Docker's CLI knows no builds, and so no last build.
+        let knows_builds = !options.prefers_docker && !is_strict && !options.is_shown;
+        if options.builds || knows_builds {
+            let stack = options.stack.as_deref().unwrap_or_default();
+            built_images = builds::name_images(services, stack);
+            build_secrets = builds::used_secrets(services);
         }
         check_services(services, options, dialect, &variables)?;
+        built_images.retain(|image| services.values().any(|service| service["image"] == **image));
         if options.builds {
-            builds = builds::take(services, &dir, &variables)?;
+            builds = builds::take(services, &secrets, &dir, &variables)?;
+        } else if knows_builds {
+            warnings.extend(builds::skip(services));
         }
         if !options.is_shown || dialect == Dialect::Compose {
             host_addresses::normalise(services);
@@ -135,6 +145,7 @@ fn load_as(
             warnings.extend(host_addresses::move_to_label(services)?);
         }
     }
+    builds::remove_own_secrets(&mut file, &build_secrets);
     warnings.extend(external_objects::check(&file, dialect)?);
     if !options.is_shown || dialect == Dialect::Compose {
         long_forms::add_predefined_networks(&mut file);
@@ -157,6 +168,7 @@ fn load_as(
         variables,
         warnings,
         builds,
+        built_images,
         defect,
         added_aliases,
         fallback_reason: None,
@@ -248,7 +260,7 @@ impl Loader {
     ) -> Result<Value, CliError> {
         let mut merged = Value::Null;
         let mut included = Value::Null;
-        for Source { file, tags } in sources {
+        for Source { file, tags, .. } in sources {
             let mut file = self.checked(file, variables)?;
             if self.dialect == Dialect::Compose {
                 let imports = file.as_object_mut().and_then(|f| f.shift_remove("include"));

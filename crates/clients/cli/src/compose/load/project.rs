@@ -12,7 +12,15 @@ use crate::compose::source::{Source, parse, read};
 use crate::error::CliError;
 
 const DOCKER: Dialect = Dialect::Docker { exact: true };
-const COMPOSE_ONLY_KEYS: [&str; 4] = ["restart", "depends_on", "container_name", "links"];
+/// A service that has it cannot work in Docker's format, which ignores it.
+pub(crate) const NETWORK_MODE: &str = "network_mode";
+const COMPOSE_ONLY_KEYS: [&str; 5] = [
+    NETWORK_MODE,
+    "restart",
+    "depends_on",
+    "container_name",
+    "links",
+];
 
 type Attempt<T> = Result<(StackFile, Result<T, CliError>), CliError>;
 
@@ -88,6 +96,12 @@ impl<'a> Project<'a> {
         ));
         loaded.fallback_reason = has_version.then_some(reason);
         Ok((loaded, converted))
+    }
+
+    /// The files as they are written, as one YAML stream.
+    pub(crate) fn text(&self) -> String {
+        let texts = self.sources.iter().map(|source| &*source.text);
+        Vec::from_iter(texts).join("\n---\n")
     }
 
     pub(crate) fn load_in(&self, dialect: Dialect) -> Result<StackFile, CliError> {

@@ -64,6 +64,7 @@ pub async fn services(
         Deployment {
             options: request.options,
             services,
+            stack: request.stack.map(Box::new),
         },
         warnings,
     ))

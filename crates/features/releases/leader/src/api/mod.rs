@@ -2,9 +2,9 @@
 
 mod admission;
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use serde::de::DeserializeOwned;
 use skep_api::Role::{Operator, Viewer};
 use skep_api::{
     ApiError, Call, ChangeKind, Feature, Program, Response, Result, Route, Setup, call, task_output,
@@ -12,7 +12,8 @@ use skep_api::{
 use skep_async_trait::async_trait;
 use skep_objects::capabilities::Capability;
 use skep_objects::convert::service::from_spec;
-use skep_objects::release::{Accepted, Release, ReleaseRequest, State};
+use skep_objects::release::{Accepted, Release, ReleaseRequest, RollbackRequest};
+use skep_objects::stack::Survey;
 use skep_objects::swarmkit::NodeRole;
 use skep_rpc::skep_v1::releases_client::ReleasesClient;
 use skep_store::records::Record as _;
@@ -20,9 +21,9 @@ use tonic::{Code, Status};
 
 use crate::event_loop::TaskOutput;
 use crate::messages::{Action, Query, Submission};
-use crate::records::Progress;
+use crate::records::{Progress, Source};
 use crate::service::Releases;
-use crate::specs;
+use crate::{objects, specs, stacks};
 
 const ROUTES: &[Route] = &[
     Route::unaudited("GET stacks/kept-objects", Viewer, |call, _| {
@@ -37,6 +38,25 @@ const ROUTES: &[Route] = &[
     Route::unaudited("GET stacks/*/releases/*/services", Viewer, |call, path| {
         Box::pin(async move { services(&call, path) })
     }),
+    Route::unaudited("GET stacks/*/record", Viewer, |call, stack| {
+        Box::pin(async move { inspect_stack(&call, stack) })
+    }),
+    // It may have the content of secrets.
+    Route::unaudited("GET stacks/*/source", Operator, |call, stack| {
+        Box::pin(async move { source(&call, stack) })
+    }),
+    Route::audited(
+        "POST stacks/*/survey",
+        Operator,
+        |it| format!("looked for the paths of the stack {}", it.name),
+        |call, stack| Box::pin(survey(call, stack)),
+    ),
+    Route::audited(
+        "POST stacks/*/record",
+        Operator,
+        |it| format!("deployed the stack {}", it.name),
+        |call, stack| Box::pin(record(call, stack)),
+    ),
     Route::audited(
         "POST stacks/*/releases",
         Operator,
@@ -80,37 +100,58 @@ impl TaskOutput for Arc<dyn Program> {
 async fn deploy(mut call: Call, stack: &str) -> Result<Response> {
     let request = call.json().await?;
     call.audit(format!("deployed the stack {stack}"));
-    require_support(&call)?;
+    require_support(&call, Capability::Releases)?;
     let (deployment, warnings) = admission::services(&call, ChangeKind::Release, request).await?;
     submit(&call, stack, Action::Deploy(deployment), warnings).await
 }
 
 async fn check(mut call: Call, stack: &str) -> Result<Response> {
     let mut request: ReleaseRequest = call.json().await?;
-    require_support(&call)?;
+    require_support(&call, Capability::Releases)?;
     let objects = admission::new_objects(&mut request)?;
     let (deployment, warnings) = admission::services(&call, ChangeKind::Check, request).await?;
     submit(&call, stack, Action::Check(deployment, objects), warnings).await
 }
 
 async fn roll_back(mut call: Call, stack: &str) -> Result<Response> {
-    let request = call.json_or_default().await?;
+    let request: RollbackRequest = call.json_or_default().await?;
+    if request.keep_secrets || request.notify {
+        require_support(&call, Capability::Stacks)?;
+    }
     call.audit(format!("rolled back the stack {stack}"));
-    require_support(&call)?;
+    require_support(&call, Capability::Releases)?;
     submit(&call, stack, Action::RollBack(request), Vec::new()).await
 }
 
+async fn survey(mut call: Call, stack: &str) -> Result<Response> {
+    let request = call.json().await?;
+    require_support(&call, Capability::Stacks)?;
+    call::ok(&send::<Survey>(&call, stack, Action::Survey(request)).await?)
+}
+
+async fn record(mut call: Call, stack: &str) -> Result<Response> {
+    let record = call.json().await?;
+    call.audit(format!("deployed the stack {stack}"));
+    require_support(&call, Capability::Stacks)?;
+    submit(&call, stack, Action::Record(record), Vec::new()).await
+}
+
 /// Any manager may become the leader, and an older one would not continue a release.
-fn require_support(call: &Call) -> Result<()> {
+fn require_support(call: &Call, capability: Capability) -> Result<()> {
     call.api.manager()?;
     let view = call.api.swarm.view()?;
     let mut older = view
         .nodes()
-        .filter(|it| it.role() == NodeRole::Manager && it.lacks(Capability::Releases));
+        .filter(|it| it.role() == NodeRole::Manager && it.lacks(capability));
     match older.find_map(|it| it.description.as_ref()) {
         Some(node) => Err(ApiError::not_implemented(format!(
-            "the manager {} does not support releases of stacks",
-            node.hostname
+            "the manager {} does not support {}",
+            node.hostname,
+            if capability == Capability::Releases {
+                "releases of stacks"
+            } else {
+                "records of stacks"
+            }
         ))),
         None => Ok(()),
     }
@@ -122,16 +163,18 @@ async fn submit(
     action: Action,
     warnings: Vec<String>,
 ) -> Result<Response> {
+    let number = send(call, stack, action).await?;
+    call::ok(&Accepted { number, warnings })
+}
+
+async fn send<T: DeserializeOwned>(call: &Call, stack: &str, action: Action) -> Result<T> {
     let text = serde_json::to_vec(&Submission {
         stack: stack.to_owned(),
         action,
     })
     .map_err(internal)?;
     let answer = ReleasesClient::new(call.api.leader()?).submit(text).await;
-    call::ok(&Accepted {
-        number: serde_json::from_slice(answer.map_err(explain)?.get_ref()).map_err(internal)?,
-        warnings,
-    })
+    serde_json::from_slice(answer.map_err(explain)?.get_ref()).map_err(internal)
 }
 
 async fn list(call: &Call, stack: &str, number: Option<u64>) -> Result<Vec<Release>> {
@@ -167,23 +210,21 @@ fn services(call: &Call, path: &str) -> Result<Response> {
 
 /// The ids of the secrets and configs that rollbacks need. Clients leave them when they remove old versions.
 fn kept_objects(call: &Call) -> Result<Response> {
-    let (view, mut ids) = (call.api.swarm.view()?, BTreeSet::new());
-    for progress in Progress::all(&view) {
-        let progress = progress.map_err(internal)?;
-        if progress.release.state == State::Failed {
-            continue;
-        }
-        for container in progress
-            .specs(&view)
-            .map_err(internal)?
-            .iter()
-            .filter_map(|it| it.container_spec())
-        {
-            ids.extend(container.secrets.iter().map(|it| it.secret_id.clone()));
-            ids.extend(container.configs.iter().map(|it| it.config_id.clone()));
-        }
-    }
-    call::ok(&ids)
+    call::ok(&objects::kept(&call.api.swarm.view()?).map_err(internal)?)
+}
+
+fn inspect_stack(call: &Call, stack: &str) -> Result<Response> {
+    let record = stacks::stored(&call.api.swarm.view()?, stack).map_err(internal)?;
+    call::ok(&record.ok_or_else(|| no_record(stack))?)
+}
+
+fn source(call: &Call, stack: &str) -> Result<Response> {
+    let source = Source::get(&call.api.swarm.view()?, &Source::name(stack)).map_err(internal)?;
+    call::ok(&source.ok_or_else(|| no_record(stack))?.0)
+}
+
+fn no_record(stack: &str) -> ApiError {
+    ApiError::not_found(format!("stack {stack} has no record: deploy it with skep"))
 }
 
 /// Reads `STACK/NUMBER`.

@@ -15,7 +15,7 @@ use skep_objects::swarmkit::{
 use skep_objects::timestamp;
 
 use self::host_config::{host_config, host_ports, port_bindings};
-use self::networks::{local_networks, network_mode, overlay_networks};
+use self::networks::{local_networks, network_mode, overlay_networks, own_names};
 use super::extras;
 use super::mounts::mounts;
 use crate::executor::TaskError;
@@ -110,6 +110,9 @@ pub(super) fn container(
     };
     let mut host_config = host_config(task, spec)?;
     host_config.console_size = client_console_size(task).unwrap_or_default();
+    for line in own_names(task) {
+        host_config.extra_hosts.get_or_insert_default().push(line);
+    }
     host_config.mounts = some(mounts(spec)?);
     host_config.port_bindings = some_map(bindings);
     let mut request = CreateContainer {

@@ -6,6 +6,7 @@ use skep_engine::OverlayAttachment;
 use skep_objects::api::container as api;
 use skep_objects::api::network::{EndpointIpamConfig, EndpointSettings};
 use skep_objects::swarmkit::{Network, Task};
+use skep_objects::{COMPOSE_LABEL, go_bool};
 
 use super::{is_node_local, some, some_map};
 
@@ -29,6 +30,29 @@ pub(super) fn overlay_networks(task: &Task) -> Vec<OverlayAttachment> {
         });
     }
     out
+}
+
+/// Extra hosts, as `name:IP`. A server of a Compose project may listen on its service's name, which DNS would answer with
+/// the service's address. Only the first replica gets them, because a service with more is not written for one host.
+pub(super) fn own_names(task: &Task) -> Vec<String> {
+    let labels = task.service_annotations.as_ref().map(|own| &own.labels);
+    let label = labels.and_then(|labels| go_bool::parse(labels.get(COMPOSE_LABEL)?));
+    if label != Some(true) || task.slot != 1 || task.job_iteration.is_some() {
+        return Vec::new();
+    }
+    let mut addresses = BTreeMap::new();
+    for attachment in &task.networks {
+        let address = attachment.addresses.first();
+        if let Some((address, _)) = address.and_then(|address| address.split_once('/')) {
+            for alias in &attachment.aliases {
+                addresses.entry(alias).or_insert(address);
+            }
+        }
+    }
+    let lines = addresses.iter();
+    lines
+        .map(|(name, address)| format!("{name}:{address}"))
+        .collect()
 }
 
 /// The network mode. `host` and `none` are modes; other networks are endpoints.

@@ -4,8 +4,9 @@ use skep_objects::ErrorKind;
 use skep_objects::swarmkit::Task;
 
 use super::{EngineController, fatal, run_to_end};
-use crate::engine::container::{container, container_spec};
+use crate::engine::container::{container, container_spec, is_started_by_client};
 use crate::engine::files::files;
+use crate::engine::joins;
 use crate::engine::project_files::{self, Scope};
 use crate::engine::replicated::volume_wait;
 use crate::executor::TaskError;
@@ -30,8 +31,13 @@ impl EngineController {
         }
         self.host
             .provide_driver_folders(task, &spec, &mut request)?;
+        joins::apply(&self.host.engine, &spec, &mut request).await?;
         let engine = self.host.engine.clone();
         match run_to_end(async move { engine.create_container(request).await }).await {
+            // Its client starts it, so the files cannot be synced just before that.
+            Ok(_) if is_started_by_client(task) => {
+                project_files::sync_copies(&self.host, task, &self.dependencies).await
+            }
             Ok(_) => Ok(()),
             // The name belongs to this task, so an earlier attempt created the container.
             Err(e) if e.kind() == ErrorKind::Conflict && self.watch().is_ok() => Ok(()),

@@ -34,6 +34,7 @@ use self::ports::published;
 use super::Host;
 use super::container::{container_spec, is_started_by_client};
 use super::files::files;
+use super::joins;
 use super::project_files::{self, Scope};
 use super::pull;
 use super::replicated::volume_wait;
@@ -60,7 +61,7 @@ pub(super) struct EngineController {
     is_inherited: bool,
     /// The last reported reason for waiting for a replicated volume.
     waits_for: Mutex<String>,
-    warning: Mutex<Option<String>>,
+    project_files: Mutex<project_files::Report>,
     /// See [`ContainerStatus::awaits_listener`].
     awaits_listener: AtomicBool,
 }
@@ -85,7 +86,7 @@ impl EngineController {
             is_created: watch::Sender::new(is_created),
             is_inherited: is_created,
             waits_for: Mutex::default(),
-            warning: Mutex::default(),
+            project_files: Mutex::default(),
             awaits_listener: AtomicBool::new(false),
         }
     }
@@ -202,9 +203,9 @@ impl Controller for EngineController {
             let writers = &self.host.removed_writers;
             writers.have_stopped(&self.host.engine, &task).await?;
             self.host.file_users.note(&task, &self.host.supervisor);
-            let warning =
+            let report =
                 project_files::copy(&self.host, &task, &self.dependencies, Scope::All).await?;
-            *self.warning.lock() = warning;
+            *self.project_files.lock() = report;
             if let Some(spec) = container_spec(&task).filter(|_| self.is_inherited) {
                 self.host.use_networks(&task).await?;
                 let node = self.host.engine.describe_host();
@@ -270,22 +271,25 @@ impl Controller for EngineController {
             let is_paused = status.borrow().phase == Phase::Paused;
             let _reported = is_paused.then(|| self.report_pause());
             let changed = |s: &EngineStatus| decided(s) || (s.phase == Phase::Paused) != is_paused;
+            let task = self.task();
             let seen = tokio::select! {
-                seen = status.wait_for(changed) => seen.map(|it| it.clone()),
+                seen = status.wait_for(changed) => Ok(seen.map(|it| it.clone())),
                 () = self.late_listener(now.pid) => return Err(TaskError::Changed),
+                lost = joins::lose_namespace(&self.host.engine, &task) => Err(lost),
                 never = project_files::confirm_snapshots(&self.host, self.task()) => match never {},
             };
             match seen {
-                Ok(seen) if decided(&seen) => break seen,
-                Ok(_) => {}
-                Err(_) => return Err(TaskError::Fatal("container was removed".to_owned())),
+                Ok(Ok(seen)) if decided(&seen) => break seen,
+                Ok(Ok(_)) => {}
+                Ok(Err(_)) => return Err(TaskError::Fatal("container was removed".to_owned())),
+                Err(lost) => return self.stop().await.and(Err(lost)),
             }
         };
         if has_ended(&seen) {
             self.host.forget_sockets(&self.task().id);
             self.host.file_users.forget(&self.task());
             if let Err(mut error) = exit(&seen) {
-                project_files::explain_exit(&mut error, self.warning.lock().as_deref());
+                self.project_files.lock().explain_exit(&mut error);
                 project_files::restore_after(&self.host, &self.task(), &self.dependencies).await;
                 return Err(error);
             }
@@ -343,7 +347,9 @@ impl Controller for EngineController {
         let Ok(run) = self.host.engine.run_of(&self.name) else {
             return RuntimeStatus::default();
         };
+        let report = self.project_files.lock().clone();
         let container = ContainerStatus {
+            project_files: report.state.into(),
             container_id: run.id,
             pid: run.pid,
             exit_code: i32::try_from(run.exit_code).unwrap_or(i32::MAX),
@@ -356,7 +362,7 @@ impl Controller for EngineController {
         RuntimeStatus {
             container: Some(container),
             ports,
-            warning: self.warning.lock().clone(),
+            warning: report.warning,
         }
     }
 

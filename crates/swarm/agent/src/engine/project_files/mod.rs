@@ -1,52 +1,19 @@
-//! Copies the files of a Compose project from a task's secrets to the sources of its bind mounts.
-//!
-//! What no service writes to, and the node does not have, goes to a directory of the task instead. Then a hook, an update or
-//! another stack cannot change the files of running tasks. After a rollback, it goes there even if the node has the path.
-//! The edits of a writable text file are rolled back by `restored_file`, and those in a directory by `writable_directory`.
+//! Gives a task the files of its Compose project: by [`copied`] or by [`in_place`], which do not use each other.
 
-mod copier;
-mod directory_scan;
-mod directory_writers;
-mod file_events;
-mod findings;
-mod history;
-mod merge;
-mod project_mount;
-mod replaced_file;
-mod restored_file;
-mod save_report;
-mod snapshot;
-mod unedited;
+mod copied;
+mod in_place;
+mod no_follow;
 mod users;
-mod versions;
-mod writable_directory;
-mod writers;
 
-use std::convert::Infallible;
-use std::path::{Path, PathBuf};
-use std::sync::{Arc, Weak};
-use std::time::Duration;
+use std::path::PathBuf;
 
-use skep_objects::project_files::{Entry, NOT_COPIED, RESTORED, WRITABLE, bind_mounts, flags};
-use skep_objects::project_snapshot::ProjectSnapshot;
-use skep_objects::swarmkit::{ContainerSpec, Mount, Task};
-use tracing::warn;
+use skep_objects::swarmkit::{ContainerSpec, ProjectFilesState, Task};
 
-use self::findings::{Findings, POSSIBLE_DATA};
-use self::project_mount::ProjectMount;
-use self::save_report::{SaveReport, Saved};
-use self::snapshot::Snapshot;
+pub(super) use self::in_place::{Deployments, confirm_snapshots, inherit};
 pub(super) use self::users::{Users, restore_after};
-pub(super) use self::versions::Versions;
-use self::writable_directory::{WritableDirectory, old_versions};
 use super::Host;
-use super::container::container_spec;
-use super::files::missing;
 use crate::dependencies::Dependencies;
 use crate::executor::TaskError;
-
-/// A path may be on a network file system that hangs.
-const COPY_TIMEOUT: Duration = Duration::from_secs(120);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Scope {
@@ -55,158 +22,55 @@ pub(super) enum Scope {
     All,
 }
 
-/// Returns the warning for the task, if it does not get the files that it asks for.
+/// Whether a task has got the files that it asks for.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Report {
+    pub state: ProjectFilesState,
+    pub warning: Option<String>,
+    /// The task may fail because of what the warning says.
+    may_explain_failure: bool,
+}
+
+impl Report {
+    /// Adds the warning to the task's exit code, if that may be the cause.
+    pub(super) fn explain_exit(&self, error: &mut TaskError) {
+        if let TaskError::Exit {
+            cause: cause @ None,
+            ..
+        } = error
+        {
+            let warning = self.warning.as_ref().filter(|_| self.may_explain_failure);
+            *cause = warning.map(|warning| {
+                format!("{warning}. If that is configuration, correct it there and deploy again")
+            });
+        }
+    }
+}
+
 pub(super) async fn copy(
     host: &Host,
     task: &Task,
     dependencies: &Dependencies,
     scope: Scope,
-) -> Result<Option<String>, TaskError> {
-    let label = container_spec(task).and_then(ProjectSnapshot::of_container);
-    let mut findings = Findings::default();
-    for (mount, reference) in container_spec(task).into_iter().flat_map(bind_mounts) {
-        let label = label
-            .as_ref()
-            .filter(|it| it.mounts.contains_key(&mount.target));
-        let plain = project_mount(host, task, mount);
-        if reference.is_none()
-            && label.is_none()
-            && (scope == Scope::Missing || !plain.record.exists())
-        {
-            continue;
-        }
-        let secret = reference.map(|it| {
-            let secret = dependencies.secret(&task.id, &it.secret_id);
-            secret
-                .filter(|it| it.spec.is_some())
-                .ok_or_else(|| missing("secret", &it.secret_name))
-        });
-        let (secret, flags) = (secret.transpose()?, reference.map_or(0, flags));
-        let is_rollback = secret
-            .as_ref()
-            .is_some_and(|it| host.file_versions.is_rollback(it))
-            || flags & RESTORED != 0
-            || label.is_some_and(|it| it.is_restored);
-        let files = ProjectMount {
-            is_shared: !mount.readonly
-                || flags & WRITABLE != 0
-                || label.and_then(|it| it.mounts.get(&mount.target)) == Some(&true),
-            is_rollback,
-            deployed_at: host.file_versions.deployed_at(task),
-            ..plain
-        };
-        let snapshot = label.map(|it| snapshot(host, task, it, mount));
-        let report = host.file_users.save_report(&mount.source, task);
-        let copying = skep_async::spawn_blocking(move || {
-            let outcome = match secret.as_ref().and_then(|it| it.spec.as_ref()) {
-                Some(secret) => files.copy(&Entry::unpack(&secret.data)?, scope)?,
-                None => files.use_source(snapshot.as_ref(), scope, &|it| {
-                    report_snapshot(&report, &files.source, it)
-                })?,
-            };
-            let is_unsaved =
-                scope == Scope::All && writers::subscribe(&files.source, report) == Some(true);
-            Ok((outcome, replaced_file::saved(&files.source), is_unsaved))
-        });
-        let outcome = match tokio::time::timeout(COPY_TIMEOUT, copying).await {
-            Ok(joined) => joined.map_err(std::io::Error::other).and_then(|it| it),
-            Err(elapsed) => Err(elapsed.into()),
-        };
-        let failed = |error: std::io::Error| {
-            TaskError::Fatal(format!("copy project files to {}: {error}", mount.source))
-        };
-        let (outcome, saved, is_unsaved) = outcome.map_err(failed)?;
-        findings.add(&mount.source, outcome);
-        findings
-            .replaced
-            .extend(saved.iter().map(|it| it.display().to_string()));
-        findings
-            .unsaved
-            .extend(is_unsaved.then(|| mount.source.clone()));
-    }
-    Ok(findings.warning(|| host.engine.describe_host().hostname))
+) -> Result<Report, TaskError> {
+    // Docker's CLI may have added bind mounts to a stack with copies.
+    let of_binds = in_place::copy(host, task, dependencies, scope).await?;
+    let of_copies = copied::provide(host, task, dependencies, scope).await?;
+    Ok(of_copies.unwrap_or(of_binds))
 }
 
-/// Without what the task's secrets and labels say about it.
-fn project_mount(host: &Host, task: &Task, mount: &Mount) -> ProjectMount {
-    let records = host.engine.config().data_root.join("restored-files");
-    ProjectMount {
-        source: mount.source.clone().into(),
-        target: mount.target.clone().into(),
-        private: private_path(host, &task.id, &mount.target),
-        record: records.join(file_name(&mount.source)),
-        markers: host.engine.config().data_root.join("project-files"),
-        is_writable: !mount.readonly,
-        is_shared: !mount.readonly,
-        is_rollback: false,
-        deployed_at: (0, 0),
-    }
+/// A node that has not run the service yet has nothing in its volumes, not even the mounted directory.
+pub(super) async fn sync_copies(
+    host: &Host,
+    task: &Task,
+    dependencies: &Dependencies,
+) -> Result<(), TaskError> {
+    copied::provide(host, task, dependencies, Scope::All)
+        .await
+        .map(drop)
 }
 
-fn report_snapshot(report: &Weak<SaveReport>, source: &Path, error: &std::io::Error) {
-    if let Some(report) = report.upgrade() {
-        report.set(Saved::Snapshot, source, Some(error));
-    }
-}
-
-/// The bind mounts that have project files or a snapshot.
-fn mounts(task: &Task) -> impl Iterator<Item = &Mount> {
-    container_spec(task).into_iter().flat_map(|spec| {
-        let listed = ProjectSnapshot::of_container(spec)
-            .map(|it| it.mounts)
-            .unwrap_or_default();
-        bind_mounts(spec)
-            .filter(move |(mount, files)| files.is_some() || listed.contains_key(&mount.target))
-            .map(|it| it.0)
-    })
-}
-
-/// To be polled while the task runs. Once it is stable, a rollback restores the files with which it has started.
-pub(super) async fn confirm_snapshots(host: &Host, task: Arc<Task>) -> Infallible {
-    if let Some(label) = container_spec(&task).and_then(ProjectSnapshot::of_container) {
-        tokio::time::sleep(snapshot::STABLE_AFTER).await;
-        for mount in mounts(&task) {
-            let (snapshot, source) = (snapshot(host, &task, &label, mount), mount.source.clone());
-            let report = host.file_users.save_report(&source, &task);
-            skep_async::spawn_blocking(move || {
-                if let Err(error) = snapshot.confirm() {
-                    warn!(%error, path = %snapshot.dir.display(), "storing a snapshot of project files failed");
-                    report_snapshot(&report, source.as_ref(), &error);
-                }
-            });
-        }
-    }
-    std::future::pending().await
-}
-
-/// Takes over a task that has run since before this daemon started.
-pub(super) fn inherit(host: &Host, task: &Arc<Task>) {
-    host.file_users.note(task, &host.supervisor);
-    for mount in mounts(task).filter(|it| !it.readonly) {
-        let report = host.file_users.save_report(&mount.source, task);
-        let mount = project_mount(host, task, mount);
-        skep_async::spawn_blocking(move || {
-            WritableDirectory::open(&mount);
-            writers::watch(&mount.markers, &mount.source, &mount.target, &[]);
-            writers::subscribe(&mount.source, report)
-        });
-    }
-}
-
-/// Adds the task's warning to its exit code, if it may have failed because it lacks the project's files.
-pub(super) fn explain_exit(error: &mut TaskError, warning: Option<&str>) {
-    if let TaskError::Exit {
-        cause: cause @ None,
-        ..
-    } = error
-    {
-        *cause = warning
-            .filter(|it| it.starts_with(NOT_COPIED) || it.contains(POSSIBLE_DATA))
-            .map(|it| format!("{it}. If that is configuration, correct it there and deploy again"));
-    }
-}
-
-/// Gives the mounts for which [`copy`] has made a private copy that source, and adds the old versions in writable directories.
+/// Gives the mounts for which [`copy`] has made a private copy that source.
 pub(super) fn mount_private_copies(host: &Host, task: &str, spec: &mut ContainerSpec) {
     for mount in &mut spec.mounts {
         let private = private_path(host, task, &mount.target);
@@ -216,21 +80,7 @@ pub(super) fn mount_private_copies(host: &Host, task: &str, spec: &mut Container
             mount.bind_options = None;
         }
     }
-    let targets = Vec::from_iter(spec.mounts.iter().map(|it| it.target.clone()));
-    for dir in &targets {
-        for (source, target) in old_versions(&private_path(host, task, dir), dir.as_ref()) {
-            let innermost = targets
-                .iter()
-                .filter(|it| target.starts_with(it))
-                .max_by_key(|it| it.len());
-            spec.mounts.extend((innermost == Some(dir)).then(|| Mount {
-                source: source.display().to_string(),
-                target: target.display().to_string(),
-                readonly: true,
-                ..Mount::default()
-            }));
-        }
-    }
+    in_place::mount_old_versions(host, task, spec);
 }
 
 pub(super) fn remove_private_copies(host: &Host, task: &str) {
@@ -240,15 +90,6 @@ pub(super) fn remove_private_copies(host: &Host, task: &str) {
 
 fn file_name(text: &str) -> String {
     skep_image::digest_of(text.as_bytes()).replace("sha256:", "")
-}
-
-fn snapshot(host: &Host, task: &Task, label: &ProjectSnapshot, mount: &Mount) -> Snapshot {
-    let all = host.engine.config().data_root.join("project-snapshots");
-    Snapshot {
-        dir: all.join(file_name(&format!("{}:{}", label.service, mount.source))),
-        id: label.id,
-        of_task: private_path(host, &task.id, &mount.target).with_file_name("snapshot"),
-    }
 }
 
 fn task_dir(host: &Host, task: &str) -> PathBuf {
@@ -262,10 +103,3 @@ fn task_dir(host: &Host, task: &str) -> PathBuf {
 fn private_path(host: &Host, task: &str, target: &str) -> PathBuf {
     task_dir(host, task).join(file_name(target)).join("copy")
 }
-
-#[cfg(test)]
-mod directory_tests;
-#[cfg(test)]
-mod rollback_tests;
-#[cfg(test)]
-mod tests;

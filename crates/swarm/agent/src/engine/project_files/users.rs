@@ -8,8 +8,8 @@ use skep_objects::swarmkit::Task;
 use skep_supervisor::{Degradation, Supervisor};
 use tracing::warn;
 
-use super::save_report::SaveReport;
-use super::{Host, Scope, copy, mounts};
+use super::in_place::save_report::SaveReport;
+use super::{Host, Scope, copied, copy, in_place};
 use crate::dependencies::Dependencies;
 
 /// By source, the running tasks that mount it and are not a job's. The last has started last.
@@ -28,8 +28,11 @@ impl Users {
     pub(in crate::engine) fn note(&self, task: &Arc<Task>, supervisor: &Supervisor) {
         self.forget(task);
         let mut all = self.0.lock();
-        for source in sources(task).filter(|_| task.job_iteration.is_none()) {
-            all.entry(source.clone()).or_default().push(User {
+        for source in sources(task)
+            .into_iter()
+            .filter(|_| task.job_iteration.is_none())
+        {
+            all.entry(source).or_default().push(User {
                 task: Arc::clone(task),
                 problem: None,
                 save_report: Arc::new(SaveReport::new(supervisor, &task.id)),
@@ -40,9 +43,9 @@ impl Users {
     pub(in crate::engine) fn forget(&self, task: &Task) {
         let mut all = self.0.lock();
         for source in sources(task) {
-            let mut others = all.remove(source).unwrap_or_default();
+            let mut others = all.remove(&source).unwrap_or_default();
             others.retain(|it| it.task.id != task.id);
-            all.extend((!others.is_empty()).then(|| (source.clone(), others)));
+            all.extend((!others.is_empty()).then_some((source, others)));
         }
     }
 
@@ -73,8 +76,11 @@ impl Users {
 
 /// Call it for a task that has failed or was stopped. It does nothing unless that is a job's.
 pub(in crate::engine) async fn restore_after(host: &Host, job: &Task, dependencies: &Dependencies) {
-    for source in sources(job).filter(|_| job.job_iteration.is_some()) {
-        let Some(user) = host.file_users.newest(source) else {
+    if job.job_iteration.is_none() {
+        return;
+    }
+    for source in sources(job) {
+        let Some(user) = host.file_users.newest(&source) else {
             continue;
         };
         let copied = copy(host, &user, dependencies, Scope::All).await;
@@ -86,10 +92,11 @@ pub(in crate::engine) async fn restore_after(host: &Host, job: &Task, dependenci
             let status = host.supervisor.register("task");
             status.degrade(cause).about("tasks", &user.id)
         });
-        host.file_users.set_problem(source, &user, problem);
+        host.file_users.set_problem(&source, &user, problem);
     }
 }
 
-fn sources(task: &Task) -> impl Iterator<Item = &String> {
-    mounts(task).map(|it| &it.source)
+fn sources(task: &Task) -> Vec<String> {
+    let binds = in_place::mounts(task).map(|mount| mount.source.clone());
+    binds.chain(copied::shared_sources(task)).collect()
 }

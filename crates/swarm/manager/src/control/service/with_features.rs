@@ -76,6 +76,7 @@ fn update_unless_intercepted(
     mut request: UpdateServiceRequest,
 ) -> Answer<()> {
     if let Some((new, old)) = request.spec.as_mut().zip(stored.spec.as_ref()) {
+        crate::data_location::copied_mounts::keep_for_docker(new, old);
         let now = tx.now();
         project_snapshot::label_update(
             new,

@@ -18,12 +18,13 @@ use crate::data_location::claim::Claim;
 use crate::data_location::data_move::DataMove;
 use crate::data_location::inventory::{Inventory, NodeVolume};
 use crate::data_location::mounts::DataUse;
-use crate::data_location::names::{Read, describe, hostname};
+use crate::data_location::names::{Read, describe, hostname, is_group};
 use crate::data_location::search::tasks_with;
 use crate::data_location::slot::DataSlot;
 use crate::orchestrator::service::{availability, is_down};
 use crate::scheduler::filter::Refusals;
 use crate::scheduler::nodes::Cluster;
+use crate::scheduler::stacks::{StackRecord, home};
 use crate::transitions::is_live;
 use crate::volumes::replicated::{architecture, host};
 
@@ -66,7 +67,7 @@ impl Group {
                 // A cache that each replica has must not keep the data from moving.
                 let stays = !data.is_data()
                     && (data.is_host_path || moves_data && is_common(view, &slot, source, from)?);
-                if stays || data.is_host_path {
+                if stays || data.is_host_path || is_group(source) {
                     group.uncopied.insert(source.clone());
                 }
                 if stays {
@@ -184,7 +185,7 @@ impl Group {
         if let Some(doubt) = self.doubt() {
             return Some(doubt);
         }
-        if self.volumes().next().is_none() {
+        if self.volumes().next().is_none() && !self.sources.iter().any(|source| is_group(source)) {
             return Some("it has only host paths, which are never copied".to_owned());
         }
         let name = self
@@ -265,18 +266,22 @@ impl Group {
             })
     }
 
-    /// The node with the fewest tasks among those that can take the data. `failed` is the last choice.
+    /// Among the nodes that can take the data, the project's home or else the one with the fewest tasks. `failed` is the last choice.
     pub fn choose_target(&self, view: &View, failed: &str) -> Result<String, String> {
         self.source_obstacle(view).map_or(Ok(()), Err)?;
         let own = view.node(&self.from).map(|it| architecture(it));
         let mut nodes: Vec<_> = view.nodes().filter(|it| it.id != self.from).collect();
+        let mut slots = self.slots.values();
+        let project = slots.find_map(|slot| StackRecord::of_project(view, &slot.service));
+        let home = project.and_then(|stack| home(view, &stack));
         nodes.sort_by_cached_key(|node| {
             let has_copy = self
                 .sources
                 .iter()
                 .any(|it| NodeVolume::is_on(view, it, &node.id));
             let tasks = view.tasks_by_node(&node.id).filter(|it| is_live(it));
-            (node.id == failed, has_copy, tasks.count())
+            let is_home = home.as_ref() == Some(&node.id);
+            (node.id == failed, !is_home, has_copy, tasks.count())
         });
         let mut reasons = Vec::new();
         for node in nodes {

@@ -19,6 +19,8 @@ pub struct TaskKind {
     /// Pairs of OS and architecture, normalised. Empty parts match anything.
     pub(super) platforms: Vec<(String, String)>,
     pub(super) has_project_files: bool,
+    /// It has copied files, or joins other services.
+    pub(super) needs_stacks: bool,
     pub(super) has_secret_variables: bool,
     pub(super) has_bound_ports: bool,
 }
@@ -52,7 +54,9 @@ impl TaskKind {
         if !self.meets_constraints(node) {
             return Some(Refusal::Constraint);
         }
-        if self.has_project_files && !node.supports(Capability::Compose) {
+        if self.has_project_files && !node.supports(Capability::Compose)
+            || self.needs_stacks && !node.supports(Capability::Stacks)
+        {
             return Some(Refusal::ProjectFiles);
         }
         if self.has_secret_variables && !node.supports(Capability::Operations) {

@@ -45,6 +45,10 @@ fn wrong_values_are_named() {
         ),
         (
             "{network_mode: \"service:b\"}",
+            "network_mode: service \"b\" is not defined",
+        ),
+        (
+            "{network_mode: \"container:b\"}",
             "network_mode: a service cannot have the mode",
         ),
     ] {
