@@ -161,7 +161,10 @@ pub fn reconcile_slot(
     let node = pass.tx.node(id).cloned();
     let node = node.as_deref();
     if !global::keeps_tasks(node, service) {
-        return global::shut_down(pass, tasks);
+        // A dockerd that leads later would run the job again if its completed task were shut down.
+        let mut unfinished = tasks.clone();
+        unfinished.retain(|task| task.observed_state() != TaskState::Complete);
+        return global::shut_down(pass, &unfinished);
     }
     let status = node.and_then(|node| node.status.as_ref());
     let is_ready = status.is_some_and(|status| status.state() == node_status::State::Ready);
