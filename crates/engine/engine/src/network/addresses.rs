@@ -10,18 +10,28 @@ use skep_objects::api::network::SubnetStatus;
 use super::record::Subnet;
 use crate::error::{EngineError, Result};
 
-/// Addresses in use by network id.
+/// Addresses by network id.
 #[derive(Debug, Default)]
-pub(crate) struct Addresses(BTreeMap<String, BTreeSet<IpAddr>>);
+pub(crate) struct Addresses {
+    taken: BTreeMap<String, BTreeSet<IpAddr>>,
+    /// The static addresses of containers that have not started since the daemon has.
+    awaited: BTreeMap<String, BTreeSet<IpAddr>>,
+}
 
 impl Addresses {
-    /// Takes the lowest free address of a subnet.
+    /// Takes the lowest free address of a subnet. An awaited one is taken only if there is no other.
     pub(crate) fn take_any(&mut self, network: &str, subnet: &Subnet) -> Result<IpAddr> {
-        let taken = self.0.entry(network.to_owned()).or_default();
+        let taken = self.taken.entry(network.to_owned()).or_default();
         let within = subnet.range.unwrap_or(subnet.subnet);
-        let free = hosts(subnet.subnet, within).find(|ip| {
-            !taken.contains(ip) && Some(*ip) != subnet.gateway && !subnet.reserved.contains(ip)
-        });
+        let awaited = self.awaited.get(network);
+        let all_free = || {
+            hosts(subnet.subnet, within).filter(|ip| {
+                !taken.contains(ip) && Some(*ip) != subnet.gateway && !subnet.reserved.contains(ip)
+            })
+        };
+        let free = all_free()
+            .find(|ip| awaited.is_none_or(|awaited| !awaited.contains(ip)))
+            .or_else(|| all_free().next());
         let ip = free.ok_or_else(|| {
             EngineError::invalid(
                 "no available IPv4 addresses on this network's address pools".to_owned(),
@@ -39,7 +49,7 @@ impl Addresses {
     /// Takes one address that a user asked for.
     pub(crate) fn take(&mut self, network: &str, ip: IpAddr, subnets: &[Subnet]) -> Result<()> {
         let subnet = asked_subnet(ip, subnets)?;
-        let taken = self.0.entry(network.to_owned()).or_default();
+        let taken = self.taken.entry(network.to_owned()).or_default();
         let is_usable = hosts(
             subnet.subnet,
             Cidr::new(ip, if ip.is_ipv4() { 32 } else { 128 }),
@@ -50,21 +60,34 @@ impl Addresses {
         if !is_usable || subnet.gateway == Some(ip) || !taken.insert(ip) {
             return Err(EngineError::not_allowed("Address already in use"));
         }
+        if let Some(awaited) = self.awaited.get_mut(network) {
+            awaited.remove(&ip);
+        }
         Ok(())
+    }
+
+    /// Keeps a static address for its container, which may start after others.
+    pub(crate) fn await_owner(&mut self, network: &str, ip: IpAddr) {
+        self.awaited
+            .entry(network.to_owned())
+            .or_default()
+            .insert(ip);
     }
 
     /// Marks the address of a running container as taken, after a restart of the daemon.
     pub(crate) fn hold(&mut self, network: &str, ip: IpAddr) {
-        self.0.entry(network.to_owned()).or_default().insert(ip);
+        self.taken.entry(network.to_owned()).or_default().insert(ip);
     }
 
     pub(crate) fn is_taken(&self, network: &str, ip: IpAddr) -> bool {
-        self.0.get(network).is_some_and(|taken| taken.contains(&ip))
+        self.taken
+            .get(network)
+            .is_some_and(|taken| taken.contains(&ip))
     }
 
     /// Gives an address back.
     pub(crate) fn release(&mut self, network: &str, ip: IpAddr) {
-        if let Some(taken) = self.0.get_mut(network) {
+        if let Some(taken) = self.taken.get_mut(network) {
             taken.remove(&ip);
         }
     }
@@ -72,18 +95,21 @@ impl Addresses {
     /// How much of a subnet is given out.
     pub(crate) fn status(&self, network: &str, subnet: &Subnet) -> SubnetStatus {
         let kept = subnet.reserved.iter().copied().chain(subnet.gateway);
-        let taken = self.0.get(network).into_iter().flatten().copied();
+        let taken = self.taken.get(network).into_iter().flatten().copied();
         let range = subnet.range.unwrap_or(subnet.subnet);
         subnet_status(subnet.subnet, range, kept.chain(taken).collect())
     }
 
     /// Whether any address of this network is in use.
     pub(crate) fn is_used(&self, network: &str) -> bool {
-        self.0.get(network).is_some_and(|taken| !taken.is_empty())
+        self.taken
+            .get(network)
+            .is_some_and(|taken| !taken.is_empty())
     }
 
     pub(crate) fn forget(&mut self, network: &str) {
-        self.0.remove(network);
+        self.taken.remove(network);
+        self.awaited.remove(network);
     }
 }
 
@@ -191,6 +217,15 @@ mod tests {
         assert!(addresses.take_any("n", &subnet).is_err());
         addresses.release("n", "10.1.2.2".parse().unwrap());
         assert!(addresses.take_any("n", &subnet).is_ok());
+    }
+
+    #[test]
+    fn a_static_address_is_given_to_another_container_last() {
+        let mut addresses = Addresses::default();
+        let subnet = subnet("10.1.2.0/29", None);
+        addresses.await_owner("n", "10.1.2.2".parse().unwrap());
+        let taken = [(); 5].map(|()| addresses.take_any("n", &subnet).unwrap().to_string());
+        assert_eq!(taken, [3, 4, 5, 6, 2].map(|last| format!("10.1.2.{last}")));
     }
 
     #[test]

@@ -57,6 +57,18 @@ impl Networks {
         }
     }
 
+    /// Keeps the addresses that a container's user has chosen for it, until it starts.
+    pub(crate) fn await_owner(&self, network: &NetworkRecord, wanted: &EndpointSettings) {
+        let Some(ipam) = &wanted.ipam_config else {
+            return;
+        };
+        for ip in [&ipam.ipv4_address, &ipam.ipv6_address] {
+            if let Ok(ip) = ip.parse() {
+                self.state().addresses.await_owner(&network.id, ip);
+            }
+        }
+    }
+
     /// Takes a running container up again after a restart of the daemon, interface and all.
     pub(crate) async fn adopt(
         &self,

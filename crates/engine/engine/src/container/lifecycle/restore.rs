@@ -43,6 +43,7 @@ impl Lifecycle {
         futures::stream::iter(self.containers.all())
             .for_each_concurrent(MAX_CONCURRENT, |container| async move {
                 self.adopt_container(&container).await;
+                self.networking.keep_static_addresses(&container);
             })
             .await;
         let runs = |id: &str| self.containers.get(id).is_some_and(|it| it.state().running);

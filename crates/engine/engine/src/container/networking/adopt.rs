@@ -13,6 +13,19 @@ use crate::network::{NetworkRecord, Publishing};
 use crate::record::RunState;
 
 impl Networking {
+    /// Containers start in parallel after a reboot or a migration. A neighbour must not take this one's static addresses.
+    pub(in crate::container) fn keep_static_addresses(&self, container: &Container) {
+        let state = container.state();
+        if state.running || state.manually_stopped {
+            return;
+        }
+        for (name, wanted) in &container.record().endpoints {
+            if let Ok(network) = self.network_of(name, wanted) {
+                self.networks.await_owner(&network, wanted);
+            }
+        }
+    }
+
     /// Restores the network state of a container that kept running while the daemon restarted.
     pub(in crate::container) async fn adopt(&self, container: &Container) -> Result<()> {
         self.complete_endpoints(container).await?;
