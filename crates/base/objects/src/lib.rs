@@ -27,6 +27,7 @@
 //! - [`extras`], [`autoscale`], [`jobs`], [`local_data`], [`secret_variables`], [`Strategy`]: what services have beyond that API, by labels.
 
 pub mod api;
+pub mod attachment_names;
 pub mod autoscale;
 pub mod backup_destination;
 pub mod backup_state;

@@ -7,6 +7,10 @@ use skep_objects::swarmkit::{EncryptionKey, Node};
 pub struct SessionState {
     /// A session is open.
     pub is_ready: bool,
+    /// The id of the last session.
+    pub id: String,
+    /// The last leader that this node has heard from runs skep, and not dockerd.
+    pub has_skep_leader: bool,
     /// Why the last session failed. Kept until the next one is open.
     pub error: Option<String>,
     /// Whether the last session failed because this node and the manager belong to different

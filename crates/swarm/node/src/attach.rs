@@ -1,17 +1,23 @@
 //! Requests attachments to swarm networks from the managers, on behalf of the engine.
 
+use std::convert::Infallible;
 use std::sync::Weak;
 use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use skep_agent::SessionState;
 use skep_engine::{AttachRequest, Attacher, Attachment, EngineError};
-use skep_objects::ErrorKind;
+use skep_objects::swarmkit::node_spec::Availability;
+use skep_objects::swarmkit::update_task_status_request::TaskStatusUpdate;
 use skep_objects::swarmkit::{
-    AttachNetworkRequest, DetachNetworkRequest, GetNetworkRequest, Network, NetworkAttachmentConfig,
+    AttachNetworkRequest, DetachNetworkRequest, GetNetworkRequest, Network,
+    NetworkAttachmentConfig, TaskState, TaskStatus, UpdateTaskStatusRequest,
 };
+use skep_objects::{ErrorKind, attachment_names};
 use skep_rpc::{
     Backoff, BootstrapError, kind_of, rpc_text, skep_v1::networks_client::NetworksClient,
+    swarmkit::dispatcher_client::DispatcherClient,
     swarmkit::resource_allocator_client::ResourceAllocatorClient,
 };
 use tokio::time::Instant;
@@ -26,6 +32,8 @@ use crate::swarm_node::Inner;
 /// How many managers are asked for a network that is looked up, and how long that may take.
 const LOOKUP_ATTEMPTS: usize = 3;
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
+/// By this time a dockerd has given an attachment its address.
+const ASSIGNMENT_DELAY: Duration = Duration::from_secs(1);
 
 /// A request to the managers.
 #[derive(Debug)]
@@ -111,7 +119,11 @@ impl SwarmNode {
                 let id = asked
                     .insert(self.request_attachment(request).await?)
                     .clone();
-                match attachments.given(&id).await {
+                let given = tokio::select! {
+                    given = attachments.given(&id) => given,
+                    never = self.assign_to_self(&id) => match never {},
+                };
+                match given {
                     Some(network) => return Ok(Attachment { id, network }),
                     // An earlier attachment, which the managers do not know to have ended yet.
                     None => self.detach(&id).await?,
@@ -138,8 +150,53 @@ impl SwarmNode {
         Err(EngineError::Refused { kind, text })
     }
 
+    /// A dockerd that leads leaves an attachment pending while its node is paused or drained. It sends the task to the node
+    /// once the node itself has reported it as assigned.
+    async fn assign_to_self(&self, attachment: &str) -> Infallible {
+        for attempt in 0.. {
+            tokio::time::sleep(ASSIGNMENT_DELAY).await;
+            let Some(session) = self.session().filter(is_refused_by_dockerd) else {
+                continue;
+            };
+            let request = UpdateTaskStatusRequest {
+                session_id: session.id,
+                updates: vec![TaskStatusUpdate {
+                    task_id: attachment.to_owned(),
+                    status: Some(TaskStatus::with_state(TaskState::Assigned)),
+                }],
+            };
+            // The caller's deadline reports an attachment that does not arrive.
+            if let Ok(channel) = self.channel(attempt).await {
+                let _ = DispatcherClient::new(channel)
+                    .update_task_status(request)
+                    .await;
+            }
+        }
+        std::future::pending().await
+    }
+
+    /// Whether the leader is known to run skep, and not dockerd.
+    pub fn has_skep_leader(&self) -> bool {
+        self.session()
+            .is_some_and(|session| session.has_skep_leader)
+    }
+
+    fn session(&self) -> Option<SessionState> {
+        match &*self.membership() {
+            MembershipState::Member(member) => Some(member.status.borrow().session.clone()),
+            MembershipState::Inactive | MembershipState::Locked | MembershipState::Broken(..) => {
+                None
+            }
+        }
+    }
+
     /// Requests an attachment, or new names for an existing one. Returns the attachment's id.
     async fn request_attachment(&self, wanted: &AttachRequest) -> Result<String, EngineError> {
+        let container_id = if self.has_skep_leader() {
+            wanted.container.clone()
+        } else {
+            attachment_names::append(&wanted.container, &wanted.names)
+        };
         let config = NetworkAttachmentConfig {
             target: wanted.network.clone(),
             aliases: wanted.names.clone(),
@@ -148,7 +205,7 @@ impl SwarmNode {
         };
         let request = AttachmentRequest::Attach(AttachNetworkRequest {
             config: Some(config),
-            container_id: wanted.container.clone(),
+            container_id,
         });
         self.call(&request).await?.map_err(|status| {
             let said = rpc_text(&status);
@@ -247,6 +304,11 @@ impl SwarmNode {
         let channel = skep_rpc::connect(&peer.addr, &identity).await;
         Ok(channel.map_err(BootstrapError::from)?)
     }
+}
+
+fn is_refused_by_dockerd(session: &SessionState) -> bool {
+    let spec = session.node.as_ref().and_then(|node| node.spec.as_ref());
+    !session.has_skep_leader && spec.is_some_and(|spec| spec.availability() != Availability::Active)
 }
 
 fn refused(error: &SwarmError) -> EngineError {

@@ -119,6 +119,7 @@ impl Sessions {
         }
         backoff.reset();
         session.id().clone_into(last_id);
+        self.state.send_modify(|state| state.id.clone_from(last_id));
         info!(
             manager = addr.as_deref().unwrap_or("local"),
             "session with a manager opened"
@@ -157,6 +158,7 @@ impl Sessions {
             error = probes => error,
             error = engines => error,
             never = services => match never {},
+            never = self.note_leaders_engine() => match never {},
             () = local => SessionError::DescriptionChanged,
             () = self.machine_changed() => SessionError::DescriptionChanged,
         }
@@ -174,6 +176,20 @@ impl Sessions {
             id: session.id().to_owned(),
         };
         self.services.run_session(session, local)
+    }
+
+    /// Only a skep leader sends endpoint tables.
+    async fn note_leaders_engine(&self) -> std::convert::Infallible {
+        let mut sources = self.worker.shared().sources.subscribe();
+        loop {
+            let is_skep = matches!(*sources.borrow_and_update(), TableSource::Managers { .. });
+            self.state.send_if_modified(|state| {
+                std::mem::replace(&mut state.has_skep_leader, is_skep) != is_skep
+            });
+            if sources.changed().await.is_err() {
+                return std::future::pending().await;
+            }
+        }
     }
 
     /// Returns when the machine's description changes because its plugins have changed.

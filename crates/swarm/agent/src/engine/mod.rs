@@ -235,7 +235,7 @@ impl Executor for EngineExecutor {
         let host = Arc::clone(&self.host);
         match task.spec.as_ref().and_then(|spec| spec.runtime.as_ref()) {
             Some(Runtime::Attachment(spec)) => {
-                let id = &spec.container_id;
+                let id = skep_objects::attachment_names::container_id(&spec.container_id);
                 Arc::new(attachment::AttachmentController::new(host, task, id))
             }
             Some(Runtime::Generic(spec)) => {

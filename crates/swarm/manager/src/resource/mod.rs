@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use prost::Message;
 use skep_objects::{
+    attachment_names,
     ids::new_id,
     swarmkit::{
         Annotations, AttachNetworkRequest, Network, NetworkAttachmentConfig, NetworkAttachmentSpec,
@@ -97,7 +98,8 @@ pub fn attach(
     if bytes > MAX_CONFIG_BYTES {
         return Err(AttachError::TooLarge { bytes });
     }
-    if request.container_id.len() > MAX_ID_BYTES {
+    let container_id = attachment_names::container_id(&request.container_id).to_owned();
+    if container_id.len() > MAX_ID_BYTES {
         return Err(AttachError::Argument);
     }
     let network = find(tx, &config.target);
@@ -106,12 +108,11 @@ pub fn attach(
         return Err(AttachError::NotAttachable(config.target.clone()));
     }
     config.target = network.id.clone();
-    let container_id = request.container_id;
     let view: &View = tx;
     let live = || attachments(view, node).filter(|(task, _)| is_live(task) && !task.has_stopped());
     // The request is repeated because the answer was lost, or the container was renamed.
     let known = live().find(|(task, attachment)| {
-        attachment.container_id == container_id
+        attachment_names::container_id(&attachment.container_id) == container_id
             && config_of(task).is_some_and(|had| same(had, &config))
     });
     if let Some((task, _)) = known.filter(|_| !container_id.is_empty()) {

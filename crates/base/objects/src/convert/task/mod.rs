@@ -116,7 +116,8 @@ pub fn from_spec(spec: &proto::TaskSpec) -> api::TaskSpec {
         }
         Some(task_spec::Runtime::Attachment(attachment)) => {
             converted.network_attachment_spec = Some(api::NetworkAttachmentSpec {
-                container_id: attachment.container_id.clone(),
+                container_id: crate::attachment_names::container_id(&attachment.container_id)
+                    .to_owned(),
             });
         }
         Some(task_spec::Runtime::Generic(generic)) => {

@@ -114,7 +114,7 @@ fn record(
     if let Some(Runtime::Attachment(container)) = runtime {
         // A container outside of services: the first of its names is the name.
         let short_id: String = container.container_id.chars().take(12).collect();
-        let names = attachment.aliases.iter().cloned();
+        let names = skep_objects::attachment_names::of(container, attachment).into_iter();
         let mut names: Vec<String> = names.chain([short_id]).collect();
         return Some(EndpointRecord {
             name: names.remove(0),

@@ -165,7 +165,7 @@ fn names_of(task: &Task, attachment: &NetworkAttachment) -> (String, Vec<String>
     let Some(Runtime::Attachment(container)) = runtime else {
         return (task_name(task), attachment.aliases.clone());
     };
-    match attachment.aliases.split_first() {
+    match skep_objects::attachment_names::of(container, attachment).split_first() {
         Some((name, aliases)) => (name.clone(), aliases.to_vec()),
         None => (
             container.container_id.chars().take(12).collect(),
