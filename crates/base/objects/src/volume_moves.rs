@@ -14,7 +14,7 @@ pub const MAX_VOLUMES: usize = 5000;
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Content {
-    /// The last change of it or of its direct entries, in seconds since 1970.
+    /// The last change of it or of its first entries, in seconds since 1970.
     pub modified: i64,
     pub is_empty: bool,
     /// The files are not in the engine's own directory.

@@ -114,6 +114,7 @@ pub mod local_data {
     pub use crate::data_location::names::{argument_for, describe, hostname, is_group, is_path};
     pub use crate::data_location::search::{is_namesake, may_turn_up, tasks_with};
     pub use crate::data_location::slot::{DataSlot, single_writer_source};
+    pub use crate::data_location::takeover::{Takeover, begin_term};
     pub use crate::orchestrator::data_moves::places::{locate, mount_places, preview};
     pub use crate::orchestrator::data_moves::requests::begin;
 }

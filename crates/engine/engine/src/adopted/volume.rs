@@ -21,6 +21,9 @@ pub struct AdoptedVolume {
 }
 
 impl AdoptedVolume {
+    /// An empty file beside the content, written once that is in place. Changes up to its time are the migration's.
+    pub const MARKER: &str = "migrated";
+
     /// Where its content goes, below the data root.
     #[must_use]
     pub fn data(name: &str) -> PathBuf {

@@ -64,7 +64,7 @@ async fn store_inventory(
     }
     let known = Inventory::of(&store.view(), node).map_err(TxError::from)?;
     let has_reported = known.is_some();
-    let was_away = known.as_ref().is_some_and(|known| known.is_outdated);
+    let was_away = known.as_ref().is_none_or(|known| known.is_outdated);
     let mut names = known.map(|it| it.volumes).unwrap_or_default();
     names.extend(volumes.keys().cloned());
     let mut updates = Vec::new();
@@ -288,7 +288,7 @@ fn answer(
     search.put(tx)
 }
 
-/// The node was down when restored managers compared the copies, and the slot has started without knowing of this one.
+/// The node was down or ran dockerd when the managers compared the copies, and the slot has started without knowing of this one.
 fn note_late_rival(
     tx: &mut Tx,
     node: &str,

@@ -1,9 +1,12 @@
 //! Describes this node's volumes and directories for the managers. All of it blocks.
 
+use std::collections::VecDeque;
+use std::fs::Metadata;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
+use skep_engine::adopted::AdoptedVolume;
 use skep_engine::volume::{ANONYMOUS, DRIVER, Volumes};
 use skep_objects::INCOMING_LABEL;
 use skep_objects::api::volume::Volume;
@@ -11,8 +14,10 @@ use skep_objects::local_data::storage::Storage;
 use skep_objects::volume_moves::Content;
 use skep_runtime::device_mount::is_mounted;
 
-/// The entries of a directory whose times count.
+/// The entries of a host's directory whose times count.
 const MAX_ENTRIES: usize = 100;
+/// The same for a volume, with those of its subdirectories, the highest first.
+const MAX_VOLUME_ENTRIES: usize = 1000;
 
 /// None if there is no such path.
 pub fn of_path(path: &Path) -> Option<Content> {
@@ -45,6 +50,39 @@ fn read(path: &Path) -> io::Result<Content> {
     Ok(content)
 }
 
+/// When a volume's files last changed, in seconds since 1970. What cannot be read does not count.
+fn last_change(directory: &Path) -> i64 {
+    let ctime = |file: &Metadata| (file.ctime(), file.ctime_nsec());
+    let marker = directory.with_file_name(AdoptedVolume::MARKER).metadata();
+    let migrated_at = marker.ok().as_ref().map(ctime);
+    // `skep adopt` renames or copies the files, which changes their `ctime` and keeps their `mtime`.
+    let changed = |file: &Metadata| {
+        if Some(ctime(file)) <= migrated_at {
+            file.mtime().min(file.ctime())
+        } else {
+            file.ctime()
+        }
+    };
+    let mut last = directory.metadata().map_or(0, |own| changed(&own));
+    let mut unread = VecDeque::from([directory.to_owned()]);
+    let mut left = MAX_VOLUME_ENTRIES;
+    while left > 0
+        && let Some(next) = unread.pop_front()
+    {
+        for entry in next.read_dir().into_iter().flatten().flatten().take(left) {
+            left -= 1;
+            let Ok(file) = entry.metadata() else {
+                continue;
+            };
+            last = last.max(changed(&file));
+            if file.is_dir() {
+                unread.push_back(entry.path());
+            }
+        }
+    }
+    last
+}
+
 /// None unless a service can mount the volume by this name now, and it is not a replicated one.
 pub fn of_volume(volumes: &Volumes, name: &str) -> Option<Content> {
     let volume = volumes.stored(name)?;
@@ -63,7 +101,10 @@ pub fn of_volume(volumes: &Volumes, name: &str) -> Option<Content> {
         });
     }
     let mut content = match of_path(volume.mountpoint.as_ref()) {
-        Some(content) => content,
+        Some(content) => Content {
+            modified: last_change(volume.mountpoint.as_ref()),
+            ..content
+        },
         None if volume.driver == DRIVER => Content::default(),
         None => return None,
     };
@@ -103,5 +144,33 @@ pub fn storage_of(volume: &Volume) -> Storage {
             Storage::Volume
         }
         storage => storage,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs::{self, File};
+    use std::time::{Duration, UNIX_EPOCH};
+
+    use super::*;
+
+    #[test]
+    fn a_migration_is_no_change_of_a_volume_and_a_write_in_a_subdirectory_is() {
+        let volume = tempfile::tempdir().unwrap();
+        let data = volume.path().join("_data");
+        fs::create_dir_all(data.join("base")).unwrap();
+        fs::write(data.join("base/table"), "row").unwrap();
+        for (path, seconds) in [("", 100), ("base", 200), ("base/table", 300)] {
+            let time = UNIX_EPOCH + Duration::from_secs(seconds);
+            File::open(data.join(path))
+                .unwrap()
+                .set_modified(time)
+                .unwrap();
+        }
+        assert!(last_change(&data) > 300, "a restored backup is a change");
+        fs::write(volume.path().join(AdoptedVolume::MARKER), "").unwrap();
+        assert_eq!(last_change(&data), 300);
+        fs::write(data.join("base/table"), "another row").unwrap();
+        assert!(last_change(&data) > 300);
     }
 }

@@ -42,7 +42,7 @@ pub struct Claim {
     pub doubted: Option<i64>,
     /// A node that was then found to have a copy from after `since`. The slot waits until an operator chooses.
     pub rival: Option<String>,
-    /// The nodes that could not be asked for one, because they were down.
+    /// The nodes that could not be asked for one, because they were down or ran dockerd.
     pub unasked: BTreeSet<String>,
     /// The node on which the slot had lost the data before it was found on this one.
     pub lost_on: Option<String>,
@@ -52,6 +52,8 @@ pub struct Claim {
     pub replaces: BTreeSet<String>,
     /// The nodes on which a move that was not committed may have left a copy under the volume's name.
     pub abandoned_copies: BTreeSet<String>,
+    /// A dockerd has placed the slot, so it may have left older copies on other nodes.
+    pub is_inherited: bool,
 }
 
 /// The slot's latest tasks on the claim's node, if they have all failed to start.
@@ -134,6 +136,7 @@ impl Claim {
         self.replaces.clear();
         self.began_empty = false;
         self.is_data = false;
+        self.is_inherited = false;
         self.vanished = None;
         self.doubted = None;
         self.rival = None;

@@ -6,6 +6,7 @@
 //! - [`placement`] tells the scheduler where a task has to run, and [`recording`] stores where it went.
 //! - [`data_move`] is the state of a move, which the orchestrator advances.
 //! - [`restore`] adapts these records to a backup, and [`doubt`] checks its claims against the nodes.
+//! - [`takeover`] renews the claims after a dockerd has led, and [`last_copy`] finds the data of the slots that it had stopped.
 //! - [`left_behind`] finds the data that a new spec no longer mounts, and [`copied_mounts`] keeps it if Docker's CLI drops it.
 //!
 //! **Invariant.** The node of a claim on data changes only by a move, or together with a note of what is left behind.
@@ -15,6 +16,7 @@ pub mod copied_mounts;
 pub mod data_move;
 pub mod doubt;
 pub mod inventory;
+pub mod last_copy;
 pub mod left_behind;
 pub mod mounts;
 pub mod names;
@@ -24,3 +26,4 @@ mod reports;
 pub mod restore;
 pub mod search;
 pub mod slot;
+pub mod takeover;

@@ -13,6 +13,7 @@ use skep_store::{StoreObject as _, Tx, TxError, View};
 use super::claim::Claim;
 use super::data_move::DataMove;
 use super::doubt::{choice, compare_copies, is_in_doubt};
+use super::last_copy::{self, LastCopy};
 use super::mounts::DataUse;
 use super::names::{Read, describe, is_group};
 use super::reports::{time_after, updated_at, wait_for_reports};
@@ -59,6 +60,13 @@ pub fn decide(
     }
     let (mut claims, mut hint) = (Vec::new(), None);
     for data in &slot.uses {
+        if last_copy::applies(tx, slot, data)? {
+            match last_copy::find(tx, slot, data, is_allowed, tx.now().seconds)? {
+                Some(LastCopy::Found(claim)) => claim.put(tx)?,
+                Some(LastCopy::Unknown(why)) => return Ok(Decision::Wait(why, Duration::MAX)),
+                None => {}
+            }
+        }
         match find(tx, slot, data, is_allowed, tx.now().seconds)? {
             Found::Own(mut claim) => {
                 if data.is_data() && claim.rival.is_none() && is_in_doubt(tx, slot, &claim) {

@@ -9,6 +9,7 @@ use skep_store::{StoreObject as _, Tx, TxError, View};
 
 use super::claim::{Claim, FailedStarts, Tentative, has_never_run};
 use super::inventory::{Inventory, NodeVolume, PathSearch};
+use super::last_copy;
 use super::left_behind::dropped_by;
 use super::mounts::DataUse;
 use super::names::{Read, is_group, is_path};
@@ -176,6 +177,9 @@ pub fn learn(tx: &mut Tx, slot: &DataSlot, task: &Task) -> Result<(), TxError> {
             .as_ref()
             .is_some_and(|claim| claim.node == node || has_ended);
         if is_known || is_absent(tx, data, task)? {
+            continue;
+        }
+        if has_ended && last_copy::applies(tx, slot, data)? {
             continue;
         }
         match stored {

@@ -176,7 +176,11 @@ pub(super) fn copies(view: &View, source: &str) -> Read<BTreeMap<String, Content
 }
 
 /// The nodes that have the source and no other user of it, the most recently changed first.
-fn unused_copies(view: &View, slot: &DataSlot, source: &str) -> Read<Vec<(String, Content)>> {
+pub(super) fn unused_copies(
+    view: &View,
+    slot: &DataSlot,
+    source: &str,
+) -> Read<Vec<(String, Content)>> {
     let mut copies = copies(view, source)?;
     for claim in Claim::on(view, source)? {
         let is_own = claim.service == slot.service.name() && claim.slot == slot.number;
@@ -207,7 +211,7 @@ pub fn tasks_with<'a>(
     })
 }
 
-pub(super) fn new_claim(view: &View, slot: &DataSlot, source: &str, node: &str, now: i64) -> Claim {
+pub fn new_claim(view: &View, slot: &DataSlot, source: &str, node: &str, now: i64) -> Claim {
     let claim = Claim {
         source: source.to_owned(),
         service: slot.service.name().to_owned(),

@@ -19,6 +19,7 @@ use tracing::{debug, error, info};
 
 use crate::{
     control::ControlServer,
+    data_location::takeover,
     dispatcher::{hosts::NetworkHosts, known_hosts::KnownHosts},
     leader::{
         Leader, LeaderParts, MembershipControl,
@@ -168,6 +169,8 @@ impl Leadership {
                     distrust_state(&self.store, self.identity.node_id()).await?;
                     self.forced.clear();
                 }
+                let status = self.node.status().borrow().clone();
+                takeover::begin_term(&self.store, status.term, status.previous_term).await?;
                 self.store
                     .update(|tx| seed(tx, &founder, self.new_cluster.as_ref()))
                     .await

@@ -46,6 +46,8 @@ pub(crate) struct CoreStart {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct CoreStatus {
     pub(crate) term: u64,
+    /// The term of the last entry in the log when this member last became the leader.
+    pub(crate) previous_term: u64,
     pub(crate) role: Role,
     pub(crate) leader: Option<u64>,
     pub(crate) commit: u64,

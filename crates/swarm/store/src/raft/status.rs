@@ -33,6 +33,8 @@ pub struct RaftStatus {
     pub is_leading: bool,
     /// The current term.
     pub term: u64,
+    /// On the leader: the term of the last entry before its own, and so of the last leader that has written any.
+    pub previous_term: u64,
     /// The leader, if it is known.
     pub leader: Option<u64>,
     /// Whether it can do its work.

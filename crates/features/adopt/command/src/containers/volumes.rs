@@ -140,6 +140,7 @@ impl DockerVolume {
             },
             Step::write(host.skep.join(record.path), record.text, 0o600)?,
             content,
+            Step::write(new.join(AdoptedVolume::MARKER), "", 0o600)?,
             // Not `_data` itself: `tar` and `rsync` do not follow a link at the end of a path.
             Step::redirect(folder, new)?,
         ])

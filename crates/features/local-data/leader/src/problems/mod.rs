@@ -164,8 +164,9 @@ fn stray_volume(view: &View, source: &str, users: &[(DataSlot, Claim)]) -> Optio
     }
     // The doctor lists unreadable records separately.
     let mut volumes = NodeVolume::local(view, source).ok()?;
-    // Older ones were there when the slot got its node, and were judged then.
-    volumes.retain(|volume| volume.content.modified > claim.since && !known.contains(&volume.node));
+    // Older ones were there when the slot got its node, and were judged then, unless a dockerd chose that node.
+    volumes.retain(|volume| claim.is_inherited || volume.content.modified > claim.since);
+    volumes.retain(|volume| !known.contains(&volume.node));
     volumes.retain(|volume| view.node(&volume.node).is_some());
     volumes.retain(|volume| tasks_with(view, source, &volume.node).next().is_none());
     if volumes.is_empty() {
@@ -173,15 +174,29 @@ fn stray_volume(view: &View, source: &str, users: &[(DataSlot, Claim)]) -> Optio
     }
     let hosts = list(volumes.iter().map(|volume| hostname(view, &volume.node)));
     let here = &claim.hostname;
+    let name = slot.name();
+    let (why, advice) = if claim.is_inherited {
+        (
+            format!("Docker may have run {name} there before. It uses the one on {here}"),
+            format!(
+                "`skep service move --no-copy {name} {}` or removing the volume on {hosts} ends this warning",
+                argument_for(view, &claim.node)
+            ),
+        )
+    } else {
+        (
+            format!(
+                "containers there, such as backup jobs, do not see the data of {name}, which is on {here}"
+            ),
+            format!(
+                "run them on {here}, or use `skep volume backup`. Removing the volume on {hosts} ends this warning"
+            ),
+        )
+    };
     Some(Problem {
         text: format!("There is another volume {source} on {hosts}"),
-        why: format!(
-            "containers there, such as backup jobs, do not see the data of {}, which is on {here}",
-            slot.name()
-        ),
-        advice: format!(
-            "run them on {here}, or use `skep volume backup`. Removing the volume on {hosts} ends this warning"
-        ),
+        why,
+        advice,
         ..problem(false, format!("stray volume {source}"), [slot])
     })
 }

@@ -1,6 +1,9 @@
 //! Begins the move that `service move` asks for.
 
+use std::sync::Arc;
+
 use skep_objects::local_data::MoveRequest;
+use skep_objects::swarmkit::Service;
 use skep_objects::volume_moves::Phase;
 use skep_store::records::NamedRecord as _;
 use skep_store::{StoreObject as _, Tx, TxError};
@@ -9,6 +12,8 @@ use super::group::Group;
 use super::places::locate;
 use crate::control_error::ControlError;
 use crate::data_location::data_move::DataMove;
+use crate::data_location::last_copy;
+use crate::data_location::search::new_claim;
 use crate::data_location::slot::DataSlot;
 use crate::volumes::replicated::host;
 
@@ -25,6 +30,9 @@ pub fn begin(tx: &mut Tx, service: &str, request: &MoveRequest) -> Result<(), Co
             host(&target)
         ))
     };
+    if request.no_copy {
+        claim_unlocated(tx, &service, request)?;
+    }
     let mut located = locate(tx, &service).map_err(TxError::from)?;
     located.retain(|it| request.slot.is_none_or(|slot| slot == it.slot));
     let Some(from) = located.first().map(|it| it.node_id.clone()) else {
@@ -95,4 +103,22 @@ pub fn begin(tx: &mut Tx, service: &str, request: &MoveRequest) -> Result<(), Co
         ..group.new_move(Ok(target.id.clone()), tx.now().seconds)
     };
     Ok(moving.put(tx)?)
+}
+
+/// Takes the operator's choice for the volumes whose newest copy the managers have not found yet.
+fn claim_unlocated(
+    tx: &mut Tx,
+    service: &Arc<Service>,
+    request: &MoveRequest,
+) -> Result<(), TxError> {
+    let mut slots = DataSlot::all_of(tx, service);
+    slots.retain(|slot| request.slot.is_none_or(|number| number == slot.number));
+    for slot in &slots {
+        for data in &slot.uses {
+            if last_copy::applies(tx, slot, data)? {
+                new_claim(tx, slot, &data.source, &request.node, tx.now().seconds).put(tx)?;
+            }
+        }
+    }
+    Ok(())
 }

@@ -159,6 +159,7 @@ impl Consensus {
         self.become_role(Role::Leader, self.term, Some(self.id));
         self.since_heartbeat = 0;
         self.change_until = self.log.last();
+        self.previous_term = self.log.last_term();
         self.forget_progress();
         self.append(EntryType::Normal, None);
         self.send_entries(true);

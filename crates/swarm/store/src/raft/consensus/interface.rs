@@ -170,6 +170,7 @@ impl RaftCore for Consensus {
     fn status(&self) -> CoreStatus {
         CoreStatus {
             term: self.term,
+            previous_term: self.previous_term,
             role: self.role,
             leader: self.leader,
             commit: self.log.commit(),

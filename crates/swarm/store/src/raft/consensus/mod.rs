@@ -64,6 +64,8 @@ pub(crate) struct Consensus {
     since_append: usize,
     /// On a leader: the log may have an unapplied change of the members up to here.
     change_until: u64,
+    /// The term of the last entry in the log when this member last became the leader.
+    previous_term: u64,
     /// The last entry that this member committed as a leader.
     own_commit: u64,
     /// On a leader: the target of a leadership transfer. Meanwhile there are no new entries.
@@ -99,6 +101,7 @@ impl Consensus {
             since_heartbeat: 0,
             since_append: 0,
             change_until: 0,
+            previous_term: 0,
             own_commit: 0,
             successor: None,
             succession: None,

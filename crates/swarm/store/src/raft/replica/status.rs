@@ -18,6 +18,7 @@ impl Replica {
             role: core.role,
             is_leading: self.is_announced(),
             term: core.term,
+            previous_term: core.previous_term,
             leader: core.leader,
             health: self.health.clone(),
             active: if leads {
