@@ -14,6 +14,9 @@ pub const NEVER_RESOLVE: (&str, &str) = (RESOLVE_IMAGE_HEADER, "never");
 /// The header and value with which a name means the image that this manager has just built, whatever a registry has. A client
 /// sends it to `/distribution`, and then with the spec that has the digest from there.
 pub const BUILT_IMAGE: (&str, &str) = ("x-skep-built-image", "true");
+/// The header and value with which `/distribution` asks only the image's registry, and not the swarm's nodes.
+pub const REGISTRY_ONLY: (&str, &str) = ("x-skep-registry-only", "true");
+
 /// A service's image as its stack file has it.
 pub const STACK_IMAGE_LABEL: &str = "com.docker.stack.image";
 /// Part of the warning for an update whose image cannot be resolved. The command line looks for it.

@@ -6,11 +6,14 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use skep_objects::reference::Reference;
+use time::OffsetDateTime;
+use time::format_description::well_known::Rfc3339;
 
 use super::ImageError;
 use super::attestations::AttestationRecord;
 use super::blobs::digest_of;
 use super::import::{LAYER_TAR, manifest_of};
+use super::index::TagInfo;
 use super::index::{LayerRecord, Names, Record};
 use super::layers::RECIPE;
 use super::manifest::MANIFEST_TYPES;
@@ -214,7 +217,11 @@ impl Adoption {
                     (store.blobs.put(&made)?, MANIFEST_TYPES[0].to_owned())
                 }
             };
-            named.push((image.id.clone(), image.names));
+            named.push((
+                image.id.clone(),
+                image.names,
+                nanos_of(image.last_tagged.as_deref()),
+            ));
             self.images.index().put(Record {
                 config: (image.config != image.id).then_some(image.config),
                 id: image.id,
@@ -230,20 +237,36 @@ impl Adoption {
             })?;
         }
         self.images.index().rename(|names| {
-            for (id, all) in named {
+            for (id, all, unix_nanos) in named {
                 names.gc_marks.remove(&id);
-                for name in all {
-                    let map = match name.digest() {
-                        Some(_) => &mut names.digests,
-                        None => &mut names.tags,
+                let (digests, tags): (Vec<_>, Vec<_>) =
+                    all.iter().partition(|name| name.digest().is_some());
+                for digest in &digests {
+                    names.digests.insert(Names::key(digest), id.clone());
+                }
+                for tag in tags {
+                    let info = TagInfo {
+                        unix_nanos,
+                        is_built: digests
+                            .iter()
+                            .all(|digest| digest.familiar_name() != tag.familiar_name()),
+                        is_adopted: true,
                     };
-                    map.insert(Names::key(&name), id.clone());
+                    names.tags.insert(Names::key(tag), id.clone());
+                    names.tag_infos.insert(Names::key(tag), info);
                 }
             }
         })?;
         self.pins.clear();
         Ok(())
     }
+}
+
+/// A time of Docker's in nanoseconds since 1970, or 0 if it is unknown.
+fn nanos_of(time: Option<&str>) -> i64 {
+    let time = time.and_then(|text| OffsetDateTime::parse(text, &Rfc3339).ok());
+    time.and_then(|time| time.unix_timestamp_nanos().try_into().ok())
+        .unwrap_or(0)
 }
 
 /// Whether a file has to be copied: it is on another file system, or has as many links as it can have.

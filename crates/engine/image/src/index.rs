@@ -106,6 +106,9 @@ pub struct TagInfo {
     pub unix_nanos: i64,
     /// Its image was built or loaded, and not pushed or pulled under this tag.
     pub is_built: bool,
+    /// It has had this image since `skep adopt`. Setting it to the same image again keeps its time.
+    #[serde(default)]
+    pub is_adopted: bool,
 }
 
 impl Names {
@@ -113,8 +116,11 @@ impl Names {
         let is_same = self.tags.get(&tag).is_some_and(|old| old == id);
         let known = self.tag_infos.get(&tag).filter(|_| is_same);
         let now = time::OffsetDateTime::now_utc().unix_timestamp_nanos();
+        let adopted = known.filter(|known| known.is_adopted);
         let info = TagInfo {
-            unix_nanos: now.try_into().unwrap_or_default(),
+            unix_nanos: adopted
+                .map_or(now.try_into().unwrap_or_default(), |known| known.unix_nanos),
+            is_adopted: adopted.is_some(),
             is_built: is_built && known.is_none_or(|it| it.is_built),
         };
         self.tag_infos.insert(tag.clone(), info);

@@ -95,5 +95,6 @@ fn info_of(index: &Index, in_registries: &BTreeSet<(&str, &str)>, tag: &str) -> 
     Some(TagInfo {
         unix_nanos: of_image().unwrap_or(0),
         is_built: !in_registries.contains(&(repository(tag), id.as_str())),
+        is_adopted: false,
     })
 }

@@ -85,6 +85,7 @@ impl Neighbours for ImageExchange {
                 info: TagInfo {
                     unix_nanos: tag.unix_nanos,
                     is_built: tag.is_built,
+                    ..TagInfo::default()
                 },
                 node: Some(self.neighbour(answer.holder?)?),
             })

@@ -7,7 +7,7 @@ use skep_api::{ApiError, ApiVersion, Call, Daemon, Response, Result, call};
 use skep_image::{Distribution, RegistryAuth};
 use skep_objects::api::system::{Descriptor, DistributionInspect, OciPlatform};
 use skep_objects::reference::Reference;
-use skep_objects::service_image::BUILT_IMAGE;
+use skep_objects::service_image::{BUILT_IMAGE, REGISTRY_ONLY};
 use skep_objects::swarmkit::ImageRequest;
 
 use super::last_lookup;
@@ -56,6 +56,9 @@ async fn describe(call: &Call, name: &Reference) -> Result<Distribution> {
         auth = service_credentials(api, &name).unwrap_or(auth);
     }
     let auth = api.pull_auth(auth, &name.familiar());
+    if call.header(REGISTRY_ONLY.0) == REGISTRY_ONLY.1 {
+        return Ok(images.distribution(&name, &auth).await?);
+    }
     let digest = match name.digest() {
         Some(digest) if images.resolve(&name.to_string()).is_ok() => digest.to_owned(),
         Some(digest) => {

@@ -79,7 +79,7 @@ fn is_scheduled_job(spec: &ServiceSpec) -> bool {
 }
 
 /// The parts of a spec, besides its image, of which any change replaces the tasks.
-fn what_replaces_tasks(spec: &ServiceSpec) -> impl PartialEq + use<> {
+pub(super) fn what_replaces_tasks(spec: &ServiceSpec) -> impl PartialEq + use<> {
     let mut spec = spec.clone();
     // docker-py sends them back when it scales. That is no request for a new image.
     skep_manager::insert_defaults(&mut spec);

@@ -4,6 +4,7 @@ mod describe;
 mod image_check;
 mod image_volumes;
 mod implicit;
+mod inherited;
 mod last_lookup;
 mod lookup;
 mod pending;

@@ -14,6 +14,7 @@ use skep_objects::swarmkit::{ContainerSpec, ImageResolution, Service, ServiceSpe
 use skep_objects::{KEEP_DIGESTS_LABEL, go_bool};
 
 use super::implicit::{AllowedImage, held_back};
+use super::inherited;
 use super::lookup::Lookup;
 use super::resolve::{self, Resolved};
 
@@ -46,7 +47,8 @@ pub async fn pin(
     let allowed = old.map_or(AllowedImage::Any, |it| {
         AllowedImage::in_update(it, spec, may_resolve)
     });
-    set_image(lookup, spec, current, allowed, true).await
+    let warnings = set_image(lookup, spec, current, allowed, true).await;
+    inherited::keep_if_unchanged(lookup, spec, old, warnings).await
 }
 
 /// The swarm's setting for Docker's behaviour.
@@ -65,7 +67,8 @@ pub async fn preview(
     spec: &mut ServiceSpec,
     current: &Service,
 ) -> Vec<String> {
-    set_image(lookup, spec, Some(current), AllowedImage::Any, false).await
+    let warnings = set_image(lookup, spec, Some(current), AllowedImage::Any, false).await;
+    inherited::keep_if_unchanged(lookup, spec, current.spec.as_ref(), warnings).await
 }
 
 async fn set_image(
