@@ -98,6 +98,7 @@ export const SET_ASIDE_LABEL = "skep.set-aside";
 export const INCOMING_LABEL = "skep.incoming";
 export const IMAGE_VOLUME_LABEL = "skep.image-volume";
 export const ADOPT_DRAINED_LABEL = "skep.adopt.drained";
+export const ADOPT_REPLICAS_LABEL = "skep.adopt.replicas";
 export const ONE_OFF_LABEL = "skep.one-off";
 export const ONE_OFF_ATTACHED_LABEL = "skep.one-off.attached";
 export const UPGRADE_NODE_LABEL = "skep.upgrade.node";

@@ -222,6 +222,7 @@ async fn daemon(
         extras: config.service_extras.clone(),
         engine: local_engine.clone(),
         features: features::in_swarm(&setup, &config),
+        migration_check: |root| Box::pin(skep_adopt::check::open_differences(root)),
     };
     let swarm = log_phase("swarm node", assembly.open(&engine)).await;
     let build = log_phase("build cache", builder::open(&engine, &facts)).await?;

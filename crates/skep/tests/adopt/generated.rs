@@ -131,12 +131,16 @@ fn migrate_and_roll_back(seed: u64) {
     host.adopt(&["--dry-run"]);
 }
 
+/// Those of `SKEP_ADOPT_SEEDS`, or else these.
+pub fn seeds(default: &str) -> std::ops::RangeInclusive<u64> {
+    let seeds = std::env::var("SKEP_ADOPT_SEEDS").unwrap_or_else(|_| default.to_owned());
+    let (first, last) = seeds.split_once('-').unwrap();
+    first.parse().unwrap()..=last.parse().unwrap()
+}
+
 /// Each of three consecutive seeds has another dockerd.
 fn try_seeds(dockerd: u64) {
-    let seeds = std::env::var("SKEP_ADOPT_SEEDS").unwrap_or_else(|_| "0-2".to_owned());
-    let (first, last) = seeds.split_once('-').unwrap();
-    let seeds = first.parse::<u64>().unwrap()..=last.parse().unwrap();
-    seeds
+    seeds("0-2")
         .filter(|seed| seed % 3 == dockerd)
         .for_each(migrate_and_roll_back);
 }

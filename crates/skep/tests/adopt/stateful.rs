@@ -66,7 +66,7 @@ fn a_task_that_keeps_failing_and_a_port_that_stays_closed_fail_the_migration() {
     let said = swarm.adoption(0, &[]).output().unwrap();
     let text = String::from_utf8_lossy(&said.stdout);
     assert_eq!(said.status.code(), Some(1), "{said:?}");
-    for problem in ["service db lacks tasks", "container web does not listen"] {
+    for problem in ["task db.1 does not run", "container web does not listen"] {
         assert!(text.contains(problem), "{said:?}");
     }
 }

@@ -18,8 +18,8 @@ pub struct SwarmHosts {
     pub lab: Lab,
     /// The namespace of a host beside the swarm.
     pub client: PathBuf,
-    /// What the services run; kept until the lab is gone.
-    _registry: Registry,
+    /// It has what the services run.
+    registry: Option<Registry>,
     pub image: String,
     pub moved: BTreeSet<usize>,
 }
@@ -54,7 +54,7 @@ impl SwarmHosts {
         let hosts = Self {
             lab,
             client,
-            _registry: registry,
+            registry: Some(registry),
             image,
             moved: (hosts..hosts + others).collect(),
         };
@@ -70,6 +70,10 @@ impl SwarmHosts {
         hosts
     }
 
+    pub fn stop_registry(&mut self) {
+        drop(self.registry.take());
+    }
+
     pub fn host(&self, number: usize) -> &Host {
         &self.lab.hosts[number]
     }
@@ -83,7 +87,12 @@ impl SwarmHosts {
     }
 
     fn command(&self, host: usize, words: &[&str]) -> Command {
-        let mut command = self.host(host).inside("docker");
+        self.command_of("docker", host, words)
+    }
+
+    /// A program on a host, with the socket of its current engine.
+    pub fn command_of(&self, program: &str, host: usize, words: &[&str]) -> Command {
+        let mut command = self.host(host).inside(program);
         let socket = format!("unix://{}", self.socket(host).display());
         command.args(words).env("DOCKER_HOST", socket);
         command.env("DOCKER_CONFIG", self.host(host).dir.join("docker-config"));

@@ -65,9 +65,7 @@ fn a_missing_image_blocks_and_a_container_that_does_not_start_fails_the_command(
         "{said}"
     );
 
-    host.script(
-        "docker rm db; mkdir files; run lost --mount type=bind,src=$PWD/files,dst=/f; rmdir files",
-    );
+    host.script("docker rm db; run lost; docker exec lost sh -c 'rm $(which sleep)'");
     host.script("docker run -d --stop-signal KILL -p 8080:80 box sh -c '[ ! -e /ran ] || sleep 5; touch /ran; httpd -f'");
     skep_testkit::eventually("it serves", || {
         let said = host.script("curl -si --noproxy '*' 127.0.0.1:8080 || true");

@@ -21,6 +21,7 @@ use tracing::{error, warn};
 
 use crate::config::{CLOCK_CHECK, CONNECT_TIMEOUT};
 use crate::events::event;
+use crate::host::MigrationCheck;
 use crate::manager::{Managers, RunningManager, UnlockKey};
 use crate::task_feed::{TaskFeed, feed};
 use crate::{EngineHost, Features, LocalEngine, SwarmConfig, SwarmNode};
@@ -39,6 +40,7 @@ pub struct Assembly {
     /// The connection to the daemon's API, which starts later than the node.
     pub engine: LocalEngine,
     pub features: Features,
+    pub migration_check: MigrationCheck,
 }
 
 impl Assembly {
@@ -53,7 +55,7 @@ impl Assembly {
         let node = SwarmNode::open(SwarmConfig {
             state_dir: self.state_dir,
             default_advertise_addr: self.default_advertise_addr,
-            host: Arc::new(EngineHost::new(engine.clone())),
+            host: Arc::new(EngineHost::new(engine.clone(), self.migration_check)),
             executor: Arc::new(executor),
             attachments: engine.networks().attachments().clone(),
             managers: Arc::new(RealManagers {

@@ -1,9 +1,11 @@
 //! The interface through which the node configures the host's engine.
 
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use skep_async_trait::async_trait;
 use skep_engine::{Engine, EngineError, ListOptions, SwarmInfo};
 use tokio::runtime::Handle;
@@ -29,7 +31,14 @@ pub trait SwarmHost: Send + Sync + 'static {
     async fn failed_mounts(&self) -> Vec<String> {
         Vec::new()
     }
+    /// What has worked before `skep adopt` or its rollback, and still does not.
+    async fn migration_differences(&self) -> Vec<String> {
+        Vec::new()
+    }
 }
+
+/// Finds the differences of the host with this data root, within a deadline of its own.
+pub type MigrationCheck = fn(PathBuf) -> BoxFuture<'static, Vec<String>>;
 
 #[derive(Clone, Debug)]
 pub struct EngineHost {
@@ -38,17 +47,19 @@ pub struct EngineHost {
     mount_checks: Arc<MountChecks>,
     /// Held while containers are listed, so that a list that hangs occupies only one thread.
     listing: Arc<Mutex<()>>,
+    migration_check: MigrationCheck,
 }
 
 impl EngineHost {
     /// Creates it for the engine that runs the tasks.
-    pub fn new(engine: Engine) -> Self {
+    pub fn new(engine: Engine, migration_check: MigrationCheck) -> Self {
         let bridge = engine.config().default_bridge.name.clone();
         Self {
             engine,
             bridge,
             mount_checks: Arc::default(),
             listing: Arc::default(),
+            migration_check,
         }
     }
 
@@ -91,5 +102,9 @@ impl SwarmHost for EngineHost {
         // The agent reports a data root that hangs.
         let paths = tokio::time::timeout(LIST_TIMEOUT, self.mounted_paths()).await;
         self.mount_checks.failures(paths.unwrap_or_default()).await
+    }
+
+    async fn migration_differences(&self) -> Vec<String> {
+        (self.migration_check)(self.engine.config().data_root.clone()).await
     }
 }

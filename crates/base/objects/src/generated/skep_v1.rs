@@ -298,6 +298,9 @@ pub struct ProbeReport {
     /// Paths that containers mount and whose file system hangs or fails, each with the reason.
     #[prost(string, repeated, tag = "20")]
     pub failed_mounts: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// What has worked before `skep adopt` or its rollback, and still does not.
+    #[prost(string, repeated, tag = "21")]
+    pub migration_differences: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// The status of a background service.
 #[derive(Clone, PartialEq, ::prost::Message)]

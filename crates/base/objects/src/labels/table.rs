@@ -243,6 +243,8 @@ table! {
             "A Compose service mounts the volume because its image declares a `VOLUME`";
         ADOPT_DRAINED_LABEL = "skep.adopt.drained", [Node], any, "", "",
             "`skep adopt` has drained the node, and will activate it again";
+        ADOPT_REPLICAS_LABEL = "skep.adopt.replicas", [Service], any, "", "",
+            "`skep adopt` has added replicas, and will remove them again: `2+1`";
         ONE_OFF_LABEL = "skep.one-off", [Service], any, "", "", "The job is a one-off task or a pre-deploy hook of the service with this id";
         ONE_OFF_ATTACHED_LABEL = "skep.one-off.attached", [Service], any, "", "", "A client starts its container, after it has attached. The value is the size of its terminal, as `ROWSxCOLUMNS`";
         UPGRADE_NODE_LABEL = "skep.upgrade.node", [Config], any, "", "", "The id of the node that `swarm upgrade` is restarting";

@@ -1,6 +1,6 @@
 //! The `skep adopt` command: its flags, prompts and output.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use rustix::process::geteuid;
 use skep_cli::{Arity, Command, Context, Matches};
@@ -12,12 +12,12 @@ use crate::cleanup::Cleanup;
 use crate::containers::left_behind;
 use crate::daemon::Daemon;
 use crate::error::{AdoptError, Result};
-use crate::finding::{Finding, Verdict};
 use crate::host::{Api, Host};
 use crate::migrate::{self, Outcome};
 use crate::migration::{Migration, Stage};
+use crate::output::{show, show_cleanup, show_differences};
 use crate::parts::Parts;
-use crate::{discovery, finishing, fleet, guard, lock, rollback, settings, start, systemd};
+use crate::{check, discovery, finishing, fleet, guard, lock, rollback, settings, start, systemd};
 
 /// The commands that this crate adds to the CLI.
 pub const COMMANDS: &[Command] = &[Command {
@@ -27,7 +27,7 @@ pub const COMMANDS: &[Command] = &[Command {
     about: "Migrate this host from Docker: images, containers, volumes, networks",
     arity: Arity::None,
     stops_at_argument: false,
-    flags: "--docker-host string=unix:///var/run/docker.sock\n--dry-run\n--finish\n-f, --force\n--swarm\n--undo",
+    flags: "--accept\n--docker-host string=unix:///var/run/docker.sock\n--dry-run\n--finish\n-f, --force\n--swarm\n--undo",
     run: |context, matches| Box::pin(run(context, matches)),
 }];
 
@@ -35,17 +35,17 @@ async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
     if !geteuid().is_root() {
         return Err(CliError::new("skep adopt must be run as root"));
     }
-    let flags = ["dry-run", "undo", "finish"].map(|name| matches.flag(name));
+    let flags = ["dry-run", "undo", "finish", "accept"].map(|name| matches.flag(name));
     if flags.iter().filter(|given| **given).count() > 1 {
         return Err(CliError::new(
-            "--dry-run, --undo and --finish are mutually exclusive",
+            "--accept, --dry-run, --undo and --finish are mutually exclusive",
         ));
     }
-    let [dry_run, undo, finish] = flags;
+    let [dry_run, undo, finish, accept] = flags;
     let swarm = matches.flag("swarm");
-    if swarm && (undo || finish) {
+    if swarm && (undo || finish || accept) {
         return Err(CliError::new(
-            "--undo and --finish cannot be used with --swarm: run them on each host",
+            "--accept, --undo and --finish cannot be used with --swarm: run them on each host",
         ));
     }
     let address = matches.text("docker-host").to_owned();
@@ -54,8 +54,11 @@ async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
     // The migration blocks on files and processes.
     let done = skep_async::spawn_blocking(move || {
         let skep = Api::new(client, runtime.clone());
-        let _lock = lock::take(&discovery::socket(&skep)?)?;
+        let _lock = lock::take(&skep.socket()?)?;
         let root = skep_root(&skep)?;
+        if accept {
+            return accept_differences(&root);
+        }
         let migration = Migration::load(&root)?;
         if swarm {
             let is_migrated = migration
@@ -63,9 +66,16 @@ async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
                 .is_some_and(|migration| migration.stage != Stage::Begun);
             let dockerd = discovery::dockerd(&address, runtime.clone());
             let engine = if is_migrated { &skep } else { &dockerd };
-            match dry_run {
-                true => fleet::survey_others(engine, report)?,
-                false => fleet::migrate_others(engine, report)?,
+            if dry_run {
+                fleet::survey_others(engine, report)?;
+            } else {
+                let differences = fleet::migrate_others(engine, &root, report)?;
+                show_differences(&differences);
+                if !differences.is_empty() {
+                    return refuse(
+                        "The remaining hosts were not migrated: run the command again to continue",
+                    );
+                }
             }
             if is_migrated {
                 return Ok(());
@@ -73,7 +83,7 @@ async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
             report("This host:");
         }
         match (dry_run, undo, finish) {
-            (_, true, _) => roll_back(migration, &skep, runtime),
+            (_, true, _) => roll_back(migration, &skep, runtime, force),
             (_, _, true) => end(migration, &skep, runtime, force),
             _ => adopt(migration, &skep, root, &address, runtime, dry_run),
         }
@@ -115,7 +125,7 @@ fn adopt(
             );
         }
         // The daemon may have been restarted since.
-        let skepd = Daemon::serving(&discovery::socket(skep)?, "skep")?;
+        let skepd = Daemon::serving(&skep.socket()?, "skep")?;
         if !migration.journal()?.is_empty() {
             if dry_run {
                 return refuse("A migration was interrupted: run `skep adopt` to complete it");
@@ -140,6 +150,10 @@ fn adopt(
     let is_blocked = migrate::is_blocked(&findings);
     if dry_run && !is_blocked {
         println!(
+            "To be checked afterwards:\n  {}.",
+            migrate::record(&host.dockerd)?.summary()
+        );
+        println!(
             "\nContainers will be down for their own stop and start, plus about 2 seconds. Docker's data is kept \
              until\n`skep adopt --finish`. Nothing has changed yet."
         );
@@ -155,7 +169,7 @@ fn adopt(
     conclude(&outcome)
 }
 
-fn roll_back(migration: Option<Migration>, skep: &Api, runtime: Handle) -> Result<()> {
+fn roll_back(migration: Option<Migration>, skep: &Api, runtime: Handle, force: bool) -> Result<()> {
     let Some(mut migration) = migration else {
         return refuse("This host was not migrated from Docker");
     };
@@ -174,11 +188,12 @@ fn roll_back(migration: Option<Migration>, skep: &Api, runtime: Handle) -> Resul
         );
         return refuse(&why);
     }
-    migration.skepd = Daemon::serving(&discovery::socket(skep)?, "skep")?;
+    migration.skepd = Daemon::serving(&skep.socket()?, "skep")?;
     let host = migration.host(discovery::dockerd(&migration.docker_host, runtime));
-    let findings = rollback::undo(&mut migration, &host, skep, report)?;
+    let (findings, differences) = rollback::undo(&mut migration, &host, skep, force, report)?;
     show(&findings);
-    if !findings.is_empty() {
+    show_differences(&differences);
+    if !findings.is_empty() || !differences.is_empty() {
         return refuse("Docker runs again, but with the problems listed above");
     }
     println!("Docker runs again, with all data written since the migration.");
@@ -200,6 +215,9 @@ fn end(migration: Option<Migration>, skep: &Api, runtime: Handle, force: bool) -
             "These containers were not migrated and will be removed with Docker's data: {}.",
             stayed.join(", ")
         );
+    }
+    for difference in skep.wait(check::open_differences(migration.skep.clone())) {
+        println!("A difference from the migration is still there: {difference}.");
     }
     if !force && !confirm(&plan_cleanup(&migration, &host, skep)?.0)? {
         return Ok(());
@@ -239,15 +257,6 @@ fn plan_cleanup(migration: &Migration, host: &Host, skep: &Api) -> Result<(Clean
     Ok((cleanup, binds))
 }
 
-fn show_cleanup(cleanup: &Cleanup, removed: &str, kept: &str) {
-    for line in cleanup.removed_lines() {
-        println!("{removed} {line}");
-    }
-    for (path, reason) in &cleanup.keep {
-        println!("{kept} {} ({reason})", path.display());
-    }
-}
-
 /// Lists what will be removed and kept, and asks for confirmation.
 fn confirm(cleanup: &Cleanup) -> Result<bool> {
     show_cleanup(cleanup, "Will remove", "Will keep");
@@ -270,11 +279,12 @@ fn report(text: &str) {
 
 fn conclude(outcome: &Outcome) -> Result<()> {
     show(&outcome.failed);
+    show_differences(&outcome.differences);
     if let Some(pause) = outcome.pause.filter(|_| !outcome.late.is_empty()) {
         println!(
             "Not serving on this host yet after {} seconds: {}.",
             pause.as_secs(),
-            outcome.late.join(", ")
+            Vec::from_iter(outcome.late.iter().map(ToString::to_string)).join(", ")
         );
     } else if let Some(pause) = outcome.pause {
         println!(
@@ -285,31 +295,22 @@ fn conclude(outcome: &Outcome) -> Result<()> {
     println!(
         "This host runs skep. Docker's data is kept: `skep adopt --undo` rolls back, `skep adopt --finish` removes it."
     );
-    match outcome.failed.is_empty() {
+    match outcome.failed.is_empty() && outcome.differences.is_empty() {
         true => Ok(()),
         false => refuse("The migration has problems that the dry run did not name: see above"),
     }
 }
 
-/// Prints findings: blockers first, migrated objects last.
-fn show(findings: &[Finding]) {
-    for (verdict, title) in [
-        (Verdict::Blocker, "Blockers (fix these first):"),
-        (Verdict::Warning, "Not migrated, or changed:"),
-        (Verdict::Migrated, "To be migrated:"),
-    ] {
-        let mut all = findings
-            .iter()
-            .filter(|it| it.verdict == verdict)
-            .peekable();
-        if all.peek().is_some() {
-            println!("{title}");
-        }
-        for finding in all {
-            println!("  {}", finding.what);
-            if !finding.advice.is_empty() {
-                println!("    {}.", finding.advice.trim_end_matches('.'));
-            }
-        }
+fn accept_differences(root: &Path) -> Result<()> {
+    // A file that cannot be read is accepted too, because nothing else would end its problem.
+    let differences =
+        check::stored_differences(root).unwrap_or_else(|error| vec![error.to_string()]);
+    check::accept(root)?;
+    if differences.is_empty() {
+        println!("There are no differences to accept.");
     }
+    for difference in differences {
+        println!("Accepted: {difference}.");
+    }
+    Ok(())
 }

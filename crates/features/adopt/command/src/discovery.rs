@@ -35,16 +35,6 @@ pub(crate) fn data_root(skep: &Api) -> Result<PathBuf> {
     }
 }
 
-/// The socket by which a daemon of this host is reached.
-pub(crate) fn socket(engine: &Api) -> Result<PathBuf> {
-    match engine.client().endpoint() {
-        Ok(Endpoint::Unix(path)) => Ok(path.clone()),
-        _ => Err(AdoptError::Refused(
-            "skep adopt must run on the host to be migrated: use a local Unix socket".to_owned(),
-        )),
-    }
-}
-
 /// Everything that the migration has to know of both.
 pub(crate) fn migration(
     skep: &Api,
@@ -59,7 +49,7 @@ pub(crate) fn migration(
             "Docker is not running: {address} is served by skep"
         )));
     }
-    let dockerd_itself = Daemon::serving(&socket(dockerd)?, "docker")?;
+    let dockerd_itself = Daemon::serving(&dockerd.socket()?, "docker")?;
     Ok(Migration {
         containerd: containerd_root(&info, &docker),
         owners: owners(&info, &docker, &dockerd_itself),
@@ -68,7 +58,7 @@ pub(crate) fn migration(
         info,
         docker_host: address.to_owned(),
         dockerd: dockerd_itself,
-        skepd: Daemon::serving(&socket(skep)?, "skep")?,
+        skepd: Daemon::serving(&skep.socket()?, "skep")?,
         own: SkepObjects::of(skep)?.keys(),
         ..Migration::default()
     })

@@ -1,5 +1,7 @@
 //! [`Finding`]: the dry run's verdict on each object of the host: migrated, left behind, or a blocker.
 
+use crate::fact::{Fact, Property, Subject};
+
 /// What happens to an object in the migration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Verdict {
@@ -20,8 +22,8 @@ pub struct Finding {
     pub advice: String,
     /// Content that has to be copied, because it cannot be linked or renamed.
     pub copied_bytes: u64,
-    /// The objects that will be missing afterwards, as the inventory names them.
-    pub left_behind: Vec<String>,
+    /// What will no longer hold afterwards. The check does not count it as a difference.
+    pub announced: Vec<Fact>,
 }
 
 impl Finding {
@@ -38,9 +40,15 @@ impl Finding {
     }
 
     #[must_use]
-    pub fn leaving(mut self, kind: &str, name: &str) -> Self {
-        self.left_behind.push(format!("{kind} {name}"));
+    pub fn announcing(mut self, fact: Fact) -> Self {
+        self.announced.push(fact);
         self
+    }
+
+    /// Announces that an object will be missing.
+    #[must_use]
+    pub fn leaving(self, subject: &Subject) -> Self {
+        self.announcing(subject.with(Property::Exists))
     }
 
     fn new(verdict: Verdict, what: impl Into<String>, advice: impl Into<String>) -> Self {
@@ -49,7 +57,7 @@ impl Finding {
             what: what.into(),
             advice: advice.into(),
             copied_bytes: 0,
-            left_behind: Vec::new(),
+            announced: Vec::new(),
         }
     }
 }

@@ -1,14 +1,18 @@
 //! [`Host`]: the data roots and API clients of both engines.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use serde_json::Value;
-use skep_client::Client;
+use skep_client::{Client, Endpoint, full};
 use skep_image::archive::OwnerMap;
+use skep_objects::service_image::REGISTRY_ONLY;
 use tokio::runtime::Handle;
 
 use crate::error::{AdoptError, Result};
 use crate::json::{each, text};
+
+const REGISTRY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The host being migrated, as its parts see it.
 #[derive(Debug)]
@@ -76,6 +80,31 @@ impl Api {
     /// The client itself, for streams: [`Api::wait`] for what it returns.
     pub fn client(&self) -> &Client {
         &self.client
+    }
+
+    /// The socket by which a daemon of this host is reached.
+    pub(crate) fn socket(&self) -> Result<PathBuf> {
+        match self.client.endpoint() {
+            Ok(Endpoint::Unix(path)) => Ok(path.clone()),
+            _ => Err(AdoptError::Refused(
+                "skep adopt must run on the host to be migrated: use a local Unix socket"
+                    .to_owned(),
+            )),
+        }
+    }
+
+    /// Why the image's registry does not confirm that it has it, if it does not.
+    pub(crate) fn registry_error(&self, image: &str) -> Option<String> {
+        let path = format!("/distribution/{image}/json");
+        let request = self
+            .client
+            .send(http::Method::GET, &path, &[REGISTRY_ONLY], full(""));
+        match self.wait(async { tokio::time::timeout(REGISTRY_TIMEOUT, request).await }) {
+            Ok(answer) => answer
+                .err()
+                .map(|error| error.message.lines().next().unwrap_or_default().to_owned()),
+            Err(_) => Some("its registry does not answer".to_owned()),
+        }
     }
 
     pub fn wait<T>(&self, answer: impl Future<Output = T>) -> T {

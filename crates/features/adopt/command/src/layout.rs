@@ -18,7 +18,7 @@ pub(crate) enum Origin {
 ///
 /// Volumes are not listed: only the journal says which of them have moved. A plugin may keep its volumes in
 /// `propagated-mount`.
-const PATTERNS: [&str; 22] = [
+const PATTERNS: [&str; 23] = [
     "builder/fscache.db",
     "buildkit/cache.db|containerdmeta.db|history.db|history_c8d.db|metadata.db|metadata_v2.db|snapshots.db|workerid",
     "buildkit/content|executor|net|containerd-*",
@@ -31,7 +31,8 @@ const PATTERNS: [&str; 22] = [
     "vfs/dir/LAYER",
     "vfs|volumes/backingFsBlockDev",
     "rootfs/overlayfs/ID",
-    "network/files/local-kv.db",
+    "network/files/local-kv.db|hosts|resolv.conf|resolv.conf.hash",
+    "network/files/lb_*|ingress_sbox|ingress-sbox|ID/hosts|resolv.conf|resolv.conf.hash",
     "plugins/ID/config.json|rootfs",
     "plugins/ID/propagated-mount/",
     "plugins/storage/blobs|ingest",

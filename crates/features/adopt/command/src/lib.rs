@@ -2,8 +2,7 @@
 //!
 //! Each of these modules uses only those above it:
 //!
-//! - [`error`], [`finding`], `json`, [`host`]: errors, dry-run findings, API answers, data roots.
-//! - `inventory`, `downtime`: what an engine has and serves, to compare before and after.
+//! - [`error`], [`fact`], [`finding`], `json`, [`host`]: errors, what works on a host, dry-run findings, API answers, data roots.
 //! - `layout`, `binds`, `purge`: what dockerd creates, what containers mount, what Docker's packages delete.
 //! - [`bolt`]: reads the databases of dockerd and containerd.
 //! - `owners`, `file`: copy one file with its metadata, and map its owner for the other engine.
@@ -15,16 +14,20 @@
 //! - [`part`]: the trait for one kind of data, and the phases of a migration.
 //! - `systemd`, `daemon`: an engine's daemon as a service or a process.
 //! - `drain`: a node's tasks go to other nodes before its host is migrated.
+//! - `leftovers`, `overlays`: what dockerd leaves in the kernel.
+//! - [`check`]: records what works, and compares it before and after.
 //! - [`images`], [`swarm`], [`containers`]: the parts. `parts` has them all.
-//! - `guard`, `leftovers`, `overlays`: what keeps dockerd from starting, and what it leaves in the kernel.
+//! - `guard`: what keeps dockerd from starting.
 //! - `migration`, `discovery`, [`settings`]: the persistent state of a migration, and how it is gathered.
 //! - `handover`: containers that outlive dockerd, one after the other.
+//! - `rollback_plan`: what a rollback announces or refuses.
 //! - `finishing`, `migrate`, `rollback`: `--finish`, and the sequence of a migration and of a rollback.
 //! - [`fleet`]: the other hosts of a swarm, over SSH.
-//! - [`command`]: the command line; `lock` allows one run at a time.
+//! - [`command`]: the command line; `output` prints its lists, and `lock` allows one run at a time.
 
 mod binds;
 pub mod bolt;
+pub mod check;
 mod cleanup;
 pub mod command;
 pub mod containers;
@@ -32,9 +35,9 @@ mod copies;
 mod daemon;
 mod discovery;
 mod docker_paths;
-mod downtime;
 mod drain;
 pub mod error;
+pub mod fact;
 pub mod finding;
 mod finishing;
 pub mod fleet;
@@ -44,7 +47,6 @@ mod guard;
 mod handover;
 pub mod host;
 pub mod images;
-mod inventory;
 pub mod journal;
 mod json;
 mod layout;
@@ -54,12 +56,14 @@ mod meter;
 mod migrate;
 mod migration;
 mod mounts;
+mod output;
 mod overlays;
 mod owners;
 pub mod part;
 mod parts;
 mod purge;
 mod rollback;
+mod rollback_plan;
 pub mod settings;
 mod start;
 mod step;

@@ -1,15 +1,16 @@
 //! The sequence of a migration, and its automatic rollback on failure.
 
+use std::collections::BTreeSet;
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
-use crate::containers::{REMOVED_VOLUMES, bridges};
-use crate::downtime::Serving;
+use crate::check::{self, Record, Scope};
+use crate::containers::{REMOVED_VOLUMES, bridges, local_networks};
 use crate::error::{AdoptError, Result};
+use crate::fact::{Fact, Subject};
 use crate::finding::{Finding, Verdict};
 use crate::handover::{self, Handover};
 use crate::host::{Api, Host, adoption};
-use crate::inventory::Inventory;
 use crate::migration::{Migration, Stage};
 use crate::parts::{Parts, Report};
 use crate::step::Step;
@@ -18,8 +19,10 @@ use crate::{finishing, guard, leftovers, mounts, overlays, settings, start, syst
 pub(crate) struct Outcome {
     /// The longest downtime of a container; unknown after a crash.
     pub pause: Option<Duration>,
-    /// Containers and services that were not serving yet after that time.
-    pub late: Vec<String>,
+    /// Containers and tasks that were not serving yet after that time.
+    pub late: BTreeSet<Subject>,
+    /// What worked before and no longer does, although the plan has not announced that.
+    pub differences: Vec<Fact>,
     /// Containers that did not start, and other remaining problems.
     pub failed: Vec<Finding>,
 }
@@ -33,9 +36,13 @@ pub(crate) fn adopt(
     report: Report,
 ) -> Result<Outcome> {
     let mut parts = Parts::new(report);
+    migration.announced = named
+        .iter()
+        .flat_map(|finding| finding.announced.clone())
+        .collect();
     migration.save()?;
     let mut is_started = false;
-    let moved = leave_docker(migration, host, &mut parts, named, report).and_then(|begun| {
+    let moved = leave_docker(migration, host, &mut parts, report).and_then(|begun| {
         is_started = true;
         migration.skepd.start(&migration.log("skepd"))?;
         start::wait_until_ready(skep)?;
@@ -69,50 +76,69 @@ pub(crate) fn complete(
     migration: &mut Migration,
     skep: &Api,
     parts: &mut Parts,
-    begun: Option<(Instant, Serving)>,
+    begun: Option<Instant>,
 ) -> Result<Outcome> {
+    let since = SystemTime::now();
     let one_by_one = handover::resume(migration, skep)?;
-    let mut failed = start::start_all(skep, &migration.ran);
+    // Containers on the swarm's networks cannot start while the manager is locked.
+    parts.swarm.unlock(skep)?;
+    let mut unstarted = start::start_all(skep, &migration.ran);
     let started = Instant::now();
-    let pause = one_by_one.or(begun.as_ref().map(|(begun, _)| begun.elapsed()));
+    let pause = one_by_one.or(begun.map(|begun| begun.elapsed()));
     leftovers::close(&migration.bridges)?;
-    failed.extend(guard::activate(migration.dockerd.units())?);
+    let mut failed = Vec::from_iter(guard::activate(migration.dockerd.units())?);
     failed.extend(systemd::restart(&migration.dependents));
     for part in parts.all() {
         failed.extend(part.after_start(skep)?);
     }
-    let back = begun
-        .map(|(_, serving)| serving)
-        .unwrap_or_default()
-        .await_return(skep)?;
-    failed.extend(back.findings);
-    let pause = pause.map(|it| it + (back.at - started));
-    let mut expected = std::mem::take(&mut migration.expected);
-    expected.retain_stored(&migration.docker);
-    failed.extend(expected.differences(&Inventory::of(skep)?));
+    if !unstarted.is_empty() {
+        // The swarm may have been electing a leader.
+        unstarted = start::start_all(skep, &migration.ran);
+    }
+    failed.extend(unstarted);
+    migration.before.retain_stored(&migration.docker);
+    let compared = check::compare(
+        &migration.before,
+        &migration.announced,
+        skep,
+        Scope::Host,
+        since,
+    )?;
+    check::keep_open(&migration.skep, skep, &compared.differences)?;
     migration.journal()?.seal()?;
     migration.stage = Stage::Moved;
+    migration.before = Record::default();
     migration.dependents.clear();
     migration.save()?;
     tree::remove(&adoption(&migration.skep).join("staging"))?;
     Ok(Outcome {
-        pause,
-        late: back.late,
+        pause: pause.map(|pause| pause + (compared.back_at - started)),
+        late: compared.late,
+        differences: compared.differences,
         failed,
     })
 }
 
-/// Moves all of Docker's data into place. Returns when the downtime began, and what ran until then.
+/// What works on the host while `engine` has its containers.
+pub(crate) fn record(engine: &Api) -> Result<Record> {
+    let mut record = Record::of(engine)?;
+    let bridges = bridges(&local_networks(engine)?);
+    record.add_firewall_rules(leftovers::operators_rules(&bridges)?);
+    Ok(record)
+}
+
+/// Moves all of Docker's data into place. Returns when the downtime began.
 fn leave_docker(
     migration: &mut Migration,
     host: &Host,
     parts: &mut Parts,
-    named: &[Finding],
     report: Report,
-) -> Result<(Instant, Serving)> {
+) -> Result<Instant> {
     // It reads its records only at its start. Its own containers keep running.
     migration.skepd.stop()?;
     tree::remove(&host.staging())?;
+    // Some of the tasks leave the host before the rest is recorded.
+    let first_tasks = Record::of_swarm(&host.dockerd)?;
     let mut preparation = migration.preparation()?;
     report("Linking images while containers keep running");
     for part in parts.all() {
@@ -121,10 +147,11 @@ fn leave_docker(
     }
     preparation.seal()?;
     migration.bridges = bridges(parts.containers.networks());
-    let serving = Serving::of(&host.dockerd)?;
+    migration.before = record(&host.dockerd)?;
+    migration.before.add_running_tasks(first_tasks);
     let tasks_stopped = parts.swarm.protect_tasks(&host.dockerd, true)?;
-    migration.expected = Inventory::of(&host.dockerd)?.without(named);
     migration.ran = start::running(&host.dockerd)?;
+    migration.before.retain_running(&migration.ran);
     migration.note_dependents()?;
     migration.stops = true;
     migration.save()?;
@@ -133,6 +160,12 @@ fn leave_docker(
     }
     parts.containers.ran.clone_from(&migration.ran);
     let (begun, live) = stop_docker(migration, host, parts, report)?;
+    if migration.before.has_firewall_rules() {
+        // What dockerd has removed at its stop was its own, whatever form it had.
+        migration
+            .before
+            .retain_firewall_rules(&leftovers::all_rules());
+    }
     if live.is_none() {
         mounts::release_containers(&migration.docker)?;
     }
@@ -160,7 +193,7 @@ fn leave_docker(
         }
     }
     report("Starting skep");
-    Ok((tasks_stopped.unwrap_or(begun), serving))
+    Ok(tasks_stopped.unwrap_or(begun))
 }
 
 /// Stops dockerd, and its containers unless they can be migrated one at a time.

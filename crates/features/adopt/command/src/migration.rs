@@ -9,12 +9,13 @@ use serde_json::Value;
 use skep_files::{Durability, FileError};
 use skep_image::archive::OwnerMap;
 
+use crate::check::Record;
 use crate::containers::SkepObjects;
 use crate::daemon::Daemon;
 use crate::docker_paths::DockerPaths;
 use crate::error::{AdoptError, Result};
+use crate::fact::Fact;
 use crate::host::{Api, Host, adoption};
-use crate::inventory::Inventory;
 use crate::journal::Journal;
 use crate::json::read_optional;
 use crate::systemd;
@@ -57,9 +58,12 @@ pub(crate) struct Migration {
     /// dockerd's settings that skep takes over.
     #[serde(skip)]
     pub flags: Vec<String>,
-    /// What skep must have afterwards, until that is checked.
+    /// What worked before the migration or the rollback, until that is checked.
     #[serde(default)]
-    pub expected: Inventory,
+    pub before: Record,
+    /// What of it the plan has said would change.
+    #[serde(default)]
+    pub announced: BTreeSet<Fact>,
     /// What skep had when the rollback began.
     #[serde(rename = "returning")]
     pub rollback: Option<SkepObjects>,

@@ -2,36 +2,41 @@
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
+use std::time::SystemTime;
 
 use skep_engine::adopted::AdoptedVolume;
 use skep_files::FileError;
 
+use crate::check::{self, Record, Scope};
 use crate::cleanup::moved_volumes;
-use crate::containers::{Rollback, SkepObjects, anonymous_volumes_of_task};
-use crate::downtime::Serving;
+use crate::containers::{Rollback, SkepObjects};
 use crate::error::{AdoptError, Result};
+use crate::fact::{Fact, Property};
 use crate::finding::Finding;
 use crate::host::{Api, Host};
-use crate::inventory::Inventory;
+use crate::images::task_images;
 use crate::journal::Step;
-use crate::json::{entries, name, service, text};
-use crate::migrate::{start_dockerd, undo_steps};
+use crate::json::{entries, name, service};
+use crate::migrate::{record, start_dockerd, undo_steps};
 use crate::migration::Migration;
 use crate::part::Part as _;
 use crate::parts::{Parts, Report};
+use crate::rollback_plan::{announce, check_tasks, is_returned};
 use crate::undo_check::{self, UndoCheck};
 use crate::{copies, mounts, start, step, swarm, systemd, tree};
 
 /// Free space needed for the journal, the restored records and dockerd's start.
 const MIN_FREE_MB: u64 = 32;
 
-/// Rolls back, and returns findings for what Docker cannot take. skep's daemon runs before and after, even on failure.
+/// Rolls back. Returns findings for what Docker cannot take, and the differences that were not announced. skep's daemon runs
+/// before and after, even on failure. With `force`, tasks may lose their image or their node.
 pub(crate) fn undo(
     migration: &mut Migration,
     host: &Host,
     skep: &Api,
+    force: bool,
     report: Report,
-) -> Result<Vec<Finding>> {
+) -> Result<(Vec<Finding>, Vec<Fact>)> {
     let mut parts = Parts::new(report);
     let now = match (&migration.rollback, migration.journal()?.is_empty()) {
         // A previous run crashed after undoing the journal.
@@ -45,12 +50,17 @@ pub(crate) fn undo(
         own: migration.own.clone(),
         to_start: Vec::new(),
     };
+    let containers = skep.containers()?;
+    parts.images.tasks = task_images::with_digests(&containers);
     if !migration.journal()?.is_empty() {
         migration.skepd.run_with("--validate")?;
         migration.dockerd.check_dockerd(&migration.skepd)?;
         Rollback::check_records(host)?;
         rollback.check_supported(host)?;
         check_steps(migration, host, &rollback, true)?;
+        if !force {
+            check_tasks(host, skep, &containers, &parts.images.tasks)?;
+        }
     }
     for part in parts.all() {
         part.before_end(skep)?;
@@ -62,13 +72,20 @@ pub(crate) fn undo(
     }
     give_back_copies(migration, true)?;
     check_space(host)?;
+    parts.images.users = rollback.new_containers(host);
+    let announced = announce(skep, &containers, &parts.images.users, report)?;
+    // An interrupted rollback has stopped containers, and has the record from before that.
+    if migration.rollback.is_none() {
+        migration.before = record(skep)?;
+        migration.announced = announced;
+        migration
+            .before
+            .facts
+            .retain(|fact| is_returned(fact, host, &parts.images.users));
+    }
     migration.rollback = Some(rollback.now.clone());
     migration.note_dependents()?;
     migration.save()?;
-    let mut expected = Inventory::of(skep)?;
-    parts.images.users = rollback.new_containers(host);
-    announce(skep, &parts.images.users, report)?;
-    let serving = Serving::of(skep)?;
     // A rollback has to work without a quorum too.
     if let Err(error) = parts.swarm.protect_tasks(skep, false) {
         report(&format!(
@@ -85,52 +102,29 @@ pub(crate) fn undo(
         }
         error
     })?;
+    let since = SystemTime::now();
     migration.skepd.start(&migration.log("skepd"))?;
     start::wait_until_ready(skep)?;
     swarm::remove_tasks(skep)?;
     let own: BTreeSet<String> = running.intersection(&migration.own).cloned().collect();
     findings.extend(start::start_all(skep, &own));
     findings.extend(rollback.remove_duplicate_networks(host, skep)?);
-    // Only a manager knows whether the tasks should come back.
-    if host.dockerd.get("/info")?["Swarm"]["ControlAvailable"] == true {
-        findings.extend(serving.await_return(&host.dockerd)?.findings);
-    }
-    let returned = Inventory::of(&host.dockerd)?;
-    expected.retain_returned(&returned);
-    findings.extend(expected.differences(&returned));
-    Ok(findings)
-}
-
-fn announce(skep: &Api, new: &[serde_json::Value], report: Report) -> Result<()> {
-    for container in skep.containers()? {
-        anonymous_volumes_of_task(&container)
-            .iter()
-            .for_each(|it| report(&it.what));
-        let is_new = new.iter().any(|it| it["Id"] == container["Id"]);
-        what_changes(&container, is_new)
-            .iter()
-            .for_each(|it| report(it));
-    }
-    Ok(())
-}
-
-/// `is_new` says whether dockerd has to create the container.
-fn what_changes(container: &serde_json::Value, is_new: bool) -> Option<String> {
-    let (host, state) = (&container["HostConfig"], &container["State"]);
-    let change = match text(state, "Status") {
-        _ if host["AutoRemove"] == true => "was started with --rm, and is removed".to_owned(),
-        "paused" => "is paused, and will run".to_owned(),
-        "exited" if is_new => format!(
-            "gets a new ID, and the status Created instead of Exited ({})",
-            state["ExitCode"]
-        ),
-        "exited" if host["RestartPolicy"]["Name"] == "always" => {
-            "is stopped, and will run because of its restart policy".to_owned()
-        }
-        _ if is_new => "gets a new ID".to_owned(),
-        _ => return None,
-    };
-    Some(format!("Container {} {change}", name(container)))
+    // Those that skep had before the migration have stayed with it.
+    let kept = Record::of(skep)?.facts;
+    let mut before = std::mem::take(&mut migration.before);
+    before
+        .facts
+        .retain(|fact| !kept.contains(&fact.subject.with(Property::Exists)));
+    before.retain_stored_volumes(&migration.docker);
+    let compared = check::compare(
+        &before,
+        &migration.announced,
+        &host.dockerd,
+        Scope::Host,
+        since,
+    )?;
+    check::keep_open(&migration.skep, &host.dockerd, &compared.differences)?;
+    Ok((findings, compared.differences))
 }
 
 /// From skep's stop until Docker runs everything.

@@ -148,11 +148,13 @@ impl Plan {
         report.failures.truncate(4);
         report.down_bridges.truncate(4);
         report.failed_mounts.truncate(4);
+        report.migration_differences.truncate(16);
         let ways = report.managers.iter_mut().chain(&mut report.holders);
         let texts = ways.flat_map(|way| [&mut way.error, &mut way.addr]);
         let texts = texts.chain(&mut report.failures);
         let texts = texts.chain(&mut report.down_bridges);
         let texts = texts.chain(&mut report.failed_mounts);
+        let texts = texts.chain(&mut report.migration_differences);
         let texts = texts.chain(report.heard.iter_mut().map(|it| &mut it.source));
         for text in texts.chain([
             &mut report.disk_path,

@@ -52,7 +52,16 @@ pub(super) async fn examine_engine(name: &str, host: &dyn SwarmHost) -> Vec<Find
     for failure in host.failed_mounts().await {
         found.push(node_facts::failed_mount(name, &failure));
     }
+    found.extend(examine_migration(name, host).await);
     found
+}
+
+pub(super) async fn examine_migration(name: &str, host: &dyn SwarmHost) -> Vec<Finding> {
+    let differences = host.migration_differences().await;
+    let findings = differences
+        .iter()
+        .map(|text| node_facts::migration_difference(name, text));
+    findings.collect()
 }
 
 /// The limitations of this node's networks.

@@ -90,6 +90,13 @@ impl SwarmNode {
 
     /// Everything that was found, the worst first.
     pub async fn doctor(&self) -> Result<Vec<Finding>, SwarmError> {
+        if matches!(*self.membership(), MembershipState::Inactive) {
+            // A host outside a swarm is migrated too, and a rollback takes skep out of the swarm.
+            let found = host::examine_migration(&host::name(), &*self.inner.config.host).await;
+            if !found.is_empty() {
+                return Ok(found);
+            }
+        }
         let node = match &*self.membership() {
             MembershipState::Inactive => return Err(SwarmError::NotMember),
             MembershipState::Locked => return Err(SwarmError::Locked),

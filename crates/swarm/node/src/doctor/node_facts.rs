@@ -99,6 +99,15 @@ pub(super) fn failed_mount(name: &str, failure: &str) -> Finding {
     )
 }
 
+pub(super) fn migration_difference(name: &str, difference: &str) -> Finding {
+    Finding::problem(
+        "migration",
+        name,
+        difference,
+        "this was different before `skep adopt` or its rollback. Fix it, or run `skep adopt --accept` on that host",
+    )
+}
+
 pub(super) fn no_interface_has(addr: &str) -> String {
     format!("no interface has this node's address {addr}")
 }

@@ -58,8 +58,16 @@ impl Prober for NodeProber {
         let warnings = tokio::time::timeout(WARNINGS_TIMEOUT, self.config.host.network_warnings());
         let mounts = self.config.host.failed_mounts();
         let mesh = probe_mesh(&request);
-        let (packets, managers, holders, mesh, warnings, failed_mounts) =
-            tokio::join!(packets, managers, holders, mesh, warnings, mounts);
+        let differences = self.config.host.migration_differences();
+        let (packets, managers, holders, mesh, warnings, failed_mounts, migration_differences) = tokio::join!(
+            packets,
+            managers,
+            holders,
+            mesh,
+            warnings,
+            mounts,
+            differences
+        );
         let outcome = match packets {
             Ok(Ok(outcome)) => outcome,
             Ok(Err(error)) => refused(&error.to_string()),
@@ -88,6 +96,7 @@ impl Prober for NodeProber {
             network_warnings: warnings.unwrap_or_default(),
             down_bridges: down_bridges(&*self.config.host),
             failed_mounts,
+            migration_differences,
         }
     }
 }

@@ -6,7 +6,6 @@ use skep_objects::reference::is_hex_id;
 use crate::error::Result;
 use crate::finding::Finding;
 use crate::host::Host;
-use crate::inventory::subnets;
 use crate::json::{each, entries, name, service, text};
 
 pub(super) fn findings(host: &Host) -> Result<Vec<Finding>> {
@@ -15,6 +14,7 @@ pub(super) fn findings(host: &Host) -> Result<Vec<Finding>> {
         .iter()
         .flat_map(anonymous_volumes_of_task)
         .collect();
+    found.extend(super::obstacles::findings(host, &containers)?);
     containers.retain(|it| service(it).is_none());
     found.extend(containers.iter().flat_map(of_container));
     if containers.iter().any(|it| it["State"]["Running"] == true) {
@@ -34,16 +34,6 @@ pub(super) fn findings(host: &Host) -> Result<Vec<Finding>> {
             ),
             false => Finding::warning(what, "Install it again after the migration"),
         });
-    }
-    let gateway = host
-        .dockerd
-        .find("/networks/docker_gwbridge")?
-        .unwrap_or_default();
-    for subnet in subnets(&gateway) {
-        let what = format!(
-            "Network docker_gwbridge is created again, and may get another subnet than {subnet}."
-        );
-        found.push(Finding::warning(what, ""));
     }
     Ok(found)
 }

@@ -10,20 +10,27 @@ use skep_objects::api::network::Network;
 
 use super::gateways;
 use crate::error::{AdoptError, Result};
-use crate::host::Host;
+use crate::host::{Api, Host};
 use crate::journal::Step;
 
 /// The three that every host has.
 pub(super) const PREDEFINED: [&str; 3] = ["bridge", "host", "none"];
 /// Drivers of dockerd's whose networks skep can make.
 const DRIVERS: [&str; 5] = ["bridge", "macvlan", "ipvlan", "host", "null"];
-/// Each engine makes its own, for tasks of a swarm.
-const GATEWAY: &str = "docker_gwbridge";
+/// The bridge by which a swarm's containers reach the outside. An engine creates it unless the user has.
+pub(super) const GATEWAY: &str = "docker_gwbridge";
 
 /// dockerd's networks on this host, without those of the swarm.
 pub(super) fn all(host: &Host) -> Result<Vec<Network>> {
+    let mut all = local_networks(&host.dockerd)?;
+    gateways::complete(&host.docker, &mut all)?;
+    Ok(all)
+}
+
+/// The same of either engine, as its API lists them.
+pub(crate) fn local_networks(engine: &Api) -> Result<Vec<Network>> {
     let request = "/networks";
-    let answer = host.dockerd.get(request)?;
+    let answer = engine.get(request)?;
     let mut all = Vec::new();
     for mut network in answer.as_array().into_iter().flatten().cloned() {
         // Older daemons know no networks without IPv4.
@@ -35,11 +42,10 @@ pub(super) fn all(host: &Host) -> Result<Vec<Network>> {
             request: request.to_owned(),
             why: error.to_string(),
         })?;
-        if network.scope == "local" && network.name != GATEWAY {
+        if network.scope == "local" {
             all.push(network);
         }
     }
-    gateways::complete(&host.docker, &mut all)?;
     Ok(all)
 }
 
@@ -63,7 +69,10 @@ pub(crate) fn bridges(networks: &[Network]) -> Vec<String> {
             .map_or_else(|| format!("br-{id}"), |(_, name)| name.clone())
     };
     let bridges = networks.iter().filter(|it| it.driver == "bridge");
-    bridges.map(of).chain([GATEWAY.to_owned()]).collect()
+    let mut names: Vec<String> = bridges.map(of).chain([GATEWAY.to_owned()]).collect();
+    names.sort();
+    names.dedup();
+    names
 }
 
 /// The steps that write all network records. The predefined networks replace skep's, unless skep already has

@@ -1,6 +1,6 @@
 //! Rollback of the networks, volumes and containers that were created since the migration, through dockerd's API.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -16,7 +16,6 @@ use super::{contents, logs};
 use crate::copies::{self, Form, Source};
 use crate::error::{AdoptError, Result};
 use crate::host::Host;
-use crate::inventory::subnets;
 use crate::json::{each, entries, name, text};
 use crate::tree;
 
@@ -244,4 +243,9 @@ fn take_place(from: &Path, to: &Path) -> Result<()> {
         }
         moved => Ok(moved.map_err(FileError::on("move", from))?),
     }
+}
+
+fn subnets(network: &Value) -> BTreeSet<&str> {
+    let pools = each(&network["IPAM"]["Config"]);
+    pools.map(|pool| text(pool, "Subnet")).collect()
 }

@@ -190,7 +190,9 @@ impl Rollback {
         let mut findings = Vec::new();
         for network in networks::all(host)? {
             let dockers = json!(network);
-            let came = networks::is_known(&network) && !networks::is_predefined(&network);
+            let came = networks::is_known(&network)
+                && !networks::is_predefined(&network)
+                && network.name != networks::GATEWAY;
             if came
                 && !self
                     .now

@@ -10,10 +10,11 @@ use skep_files::FileError;
 use skep_objects::api::network::Network;
 
 use super::contents::Contents;
-use super::docker::DockerContainer;
+use super::docker::{DockerContainer, DockerMount};
 use super::volumes::DockerVolume;
 use super::{layers, networks};
 use crate::error::Result;
+use crate::fact::Subject;
 use crate::finding::Finding;
 use crate::host::Host;
 
@@ -87,12 +88,31 @@ fn losses(container: &DockerContainer) -> Vec<Finding> {
         ));
     }
     if container.host.auto_remove {
-        losses.push(Finding::warning(
+        let removed = Finding::warning(
             format!("Container {name} was started with --rm: Docker removes it when it stops."),
             "Start it again after the migration",
-        ));
+        );
+        losses.push(removed.leaving(&Subject::Container(name.to_owned())));
+    }
+    for mount in volumes_lost_with(container) {
+        let lost = Finding::warning(
+            format!(
+                "Container {name} LOSES THE DATA in its anonymous volume at {}.",
+                mount.destination
+            ),
+            "If it needs that data, copy it to a named volume first",
+        );
+        losses.push(lost.leaving(&Subject::Volume(mount.name.clone())));
     }
     losses
+}
+
+/// Docker removes the anonymous volumes of a container with `--rm` too.
+fn volumes_lost_with(container: &DockerContainer) -> impl Iterator<Item = &DockerMount> {
+    let is_lost = |mount: &&DockerMount| {
+        container.host.auto_remove && mount.kind == "volume" && mount.spec.source.is_empty()
+    };
+    container.mounts().filter(is_lost)
 }
 
 /// A reason why no container of this Docker can be migrated.
@@ -146,7 +166,9 @@ pub(super) fn findings(
         } else {
             container.name()
         };
-        found.extend(reason_to_stay(container).map(|it| it.leaving("container", name)));
+        found.extend(
+            reason_to_stay(container).map(|it| it.leaving(&Subject::Container(name.to_owned()))),
+        );
     }
     let images = crate::images::migrated_ids(host)?;
     let lacking = come
@@ -154,8 +176,10 @@ pub(super) fn findings(
         .filter(|it| !it.host.auto_remove && !images.contains(&it.record.image));
     found.extend(lacking.map(|it| without_image(it.name())));
     found.extend(come.iter().flat_map(|container| losses(container)));
+    let lost = containers.iter().flat_map(volumes_lost_with);
+    let lost = BTreeSet::from_iter(lost.map(|mount| &mount.name));
     let mut moved = 0;
-    for volume in volumes {
+    for volume in volumes.iter().filter(|volume| !lost.contains(&volume.name)) {
         match volume.is_local() {
             true => moved += 1,
             false => found.push(Finding::warning(
@@ -177,7 +201,7 @@ pub(super) fn findings(
                 ),
                 "Create another network for its containers",
             )
-            .leaving("network", &network.name),
+            .leaving(&Subject::Network(network.name.clone())),
         );
     }
     let contents = Contents::of(host)?;
@@ -186,7 +210,11 @@ pub(super) fn findings(
     found.extend(taken_names(host, containers, volumes, networks));
     let own = networks.iter().filter(|it| !networks::is_predefined(it));
     for (count, one, many) in [
-        (come.len(), "container", "containers"),
+        (
+            come.iter().filter(|it| !it.host.auto_remove).count(),
+            "container",
+            "containers",
+        ),
         (moved, "volume", "volumes"),
         (own.count(), "network", "networks"),
     ] {

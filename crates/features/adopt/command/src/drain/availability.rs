@@ -6,13 +6,11 @@ use serde_json::Value;
 use skep_objects::ADOPT_DRAINED_LABEL as LABEL;
 
 use super::decision::{could_lose_data, has_local_data};
-use super::waiting::{wait_for, wait_within};
+use super::waiting::{update_spec, wait_for, wait_within};
 use crate::error::{AdoptError, Result};
 use crate::host::Api;
 use crate::json::{each, text};
 
-/// How long the managers may take to accept a change of a node: with dockerd's, an election takes 20 s.
-const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long the scheduler gets for the tasks that have waited for a node. Others may fit on no node.
 const ASSIGNMENT_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -78,8 +76,13 @@ fn await_assignments(engine: &Api, id: &str) -> Result<()> {
     )))
 }
 
+/// Not a task that skep's leader holds back for its data, which does not depend on the paused nodes.
 fn is_unassigned(task: &Value) -> bool {
-    text(task, "NodeID").is_empty() && matches!(text(task, "DesiredState"), "ready" | "running")
+    let error = text(&task["Status"], "Err");
+    let waits_for_node = error.is_empty() || skep_objects::explain::is_unschedulable(error);
+    waits_for_node
+        && text(task, "NodeID").is_empty()
+        && matches!(text(task, "DesiredState"), "ready" | "running")
 }
 
 /// A slot without history may have run anywhere, because the swarm can be set to keep none.
@@ -103,20 +106,8 @@ fn unmark(spec: &mut Value) {
     }
 }
 
-/// Retries, because an election may be under way and others may update the node.
 fn update(engine: &Api, id: &str, edit: impl Fn(&mut Value)) -> Result<()> {
-    wait_within(CHANGE_TIMEOUT, "the update of a node", || {
-        let node = engine.get(&format!("/nodes/{id}"))?;
-        let mut spec = node["Spec"].clone();
-        edit(&mut spec);
-        if spec != node["Spec"] {
-            engine.post(
-                &format!("/nodes/{id}/update?version={}", node["Version"]["Index"]),
-                &spec,
-            )?;
-        }
-        Ok(None)
-    })
+    update_spec(engine, "nodes", id, edit)
 }
 
 #[cfg(test)]

@@ -59,15 +59,20 @@ pub(crate) fn protect(
     Ok(Some(begun))
 }
 
-/// What the dry run says of the tasks that stay on a node.
+/// What the dry run says of the tasks of a node.
 pub(crate) fn findings(engine: &Api, id: &str) -> Result<Vec<Finding>> {
     let (tasks, services) = (engine.get("/tasks")?, engine.get("/services")?);
-    let leaving = Leaving::new(id, &tasks).tasks;
+    let replaced = Leaving::new(id, &tasks, &services, &engine.get("/nodes")?);
+    let leaving = replaced.tasks();
     let staying: Vec<&Value> = running(&tasks, id)
         .filter(|it| !leaving.iter().any(|id| id == text(it, "ID")))
         .collect();
     let mut found = Vec::new();
     for service in each(&services) {
+        if replaced.replicas.contains_key(text(service, "ID")) {
+            found.push(replaced_first(engine, service));
+        }
+        found.extend(stopped_with_volume(service));
         let Some(task) = staying.iter().find(|it| it["ServiceID"] == service["ID"]) else {
             continue;
         };
@@ -108,6 +113,38 @@ pub(crate) fn findings(engine: &Api, id: &str) -> Result<Vec<Finding>> {
         ));
     }
     Ok(found)
+}
+
+fn stopped_with_volume(service: &Value) -> Option<Finding> {
+    let spec = &service["Spec"];
+    let mut mounts = each(&spec["TaskTemplate"]["ContainerSpec"]["Mounts"]);
+    let has_volume =
+        mounts.any(|mount| mount["Type"] == "volume" && !text(mount, "Source").is_empty());
+    (has_volume && spec["Mode"]["Replicated"]["Replicas"] == 0).then(|| {
+        Finding::warning(
+            format!(
+                "Service {} has no running task. Its next one gets the copy of its volume that was changed last.",
+                text(spec, "Name")
+            ),
+            "Only migrated hosts say what they have, so start it after all are migrated",
+        )
+    })
+}
+
+fn replaced_first(engine: &Api, service: &Value) -> Finding {
+    let spec = &service["Spec"];
+    let what = format!(
+        "Service {} is scaled up while its replicas move to other nodes, so `service rollback` no longer returns to its previous spec.",
+        text(spec, "Name")
+    );
+    let image = text(&spec["TaskTemplate"]["ContainerSpec"], "Image");
+    let advice = engine.registry_error(image).map(|error| {
+        format!(
+            "Its image cannot be pulled without a login, or not at all ({error}). Unless the other nodes have it or can pull it, \
+             the replicas restart on this host"
+        )
+    });
+    Finding::warning(what, advice.unwrap_or_default())
 }
 
 fn running<'v>(tasks: &'v Value, node: &'v str) -> impl Iterator<Item = &'v Value> {

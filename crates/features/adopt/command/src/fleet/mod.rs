@@ -9,12 +9,16 @@ mod mesh;
 mod plan;
 mod remote;
 
-use std::time::Instant;
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::time::{Instant, SystemTime};
 
 use self::plan::{Member, Rank, order};
 use self::remote::RemoteCommand;
+use crate::check::{self, Record, Scope};
 use crate::drain::{Drain, activate, findings, protect, wait_for};
 use crate::error::{AdoptError, Result};
+use crate::fact::Fact;
 use crate::finding::Verdict;
 use crate::host::Api;
 
@@ -33,9 +37,12 @@ pub(crate) fn survey_others(engine: &Api, report: Report) -> Result<()> {
     Fleet::open(engine, report)?.survey().map(drop)
 }
 
-/// Migrates all hosts but this one, which the caller migrates last. Stops at the first error.
-pub(crate) fn migrate_others(engine: &Api, report: Report) -> Result<()> {
-    Fleet::open(engine, report)?.run()
+/// Migrates all hosts but this one, which the caller migrates last. Stops at the first error, or after the first host
+/// whose migration has left differences in the swarm's tasks, and returns those. `skep` is this host's data root.
+pub(crate) fn migrate_others(engine: &Api, skep: &Path, report: Report) -> Result<Vec<Fact>> {
+    let differences = Fleet::open(engine, report)?.run()?;
+    check::keep_open(skep, engine, &differences)?;
+    Ok(differences)
 }
 
 impl<'a> Fleet<'a> {
@@ -81,13 +88,23 @@ impl<'a> Fleet<'a> {
         Ok(others)
     }
 
-    fn run(&self) -> Result<()> {
+    fn run(&self) -> Result<Vec<Fact>> {
         let others = self.survey()?;
         let drain = Drain::open(self.engine, self.report)?;
         for member in &others {
+            let before = Record::of_swarm(self.engine)?;
+            let since = SystemTime::now();
             self.migrate_one(member, &drain)?;
+            if member.is_moved {
+                continue;
+            }
+            let compared =
+                check::compare(&before, &BTreeSet::new(), self.engine, Scope::Tasks, since)?;
+            if !compared.differences.is_empty() {
+                return Ok(compared.differences);
+            }
         }
-        Ok(())
+        Ok(Vec::new())
     }
 
     fn migrate_one(&self, member: &Member, drain: &Drain<'_>) -> Result<()> {

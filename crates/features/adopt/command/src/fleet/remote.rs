@@ -3,6 +3,7 @@
 use std::process::{Command, ExitStatus};
 
 use crate::error::{AdoptError, Result};
+use crate::swarm::MANAGED_VARIABLE;
 
 /// A command on another host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,7 +41,9 @@ pub(super) fn run(addr: &str, command: RemoteCommand) -> Result<()> {
     };
     let mut ssh = Command::new("ssh");
     ssh.args(["-o", "ConnectTimeout=30", "-T", "--", addr]);
-    let status = ssh.arg(command.text()).status();
+    let status = ssh
+        .arg(format!("env {MANAGED_VARIABLE}=1 {}", command.text()))
+        .status();
     let status = status.map_err(|error| failed(error.to_string()))?;
     if status.success() {
         return Ok(());

@@ -11,6 +11,7 @@ mod one_mount;
 mod rollback;
 mod source;
 mod survey;
+pub(crate) mod task_images;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -44,7 +45,9 @@ pub struct Images {
     names: BTreeSet<Reference>,
     /// For a rollback: the containers that dockerd has to create.
     pub(crate) users: Vec<serde_json::Value>,
-    /// dockerd's image ids for those of them whose name for it would lead to another image.
+    /// For a rollback: containers of tasks, whose images dockerd has to find by their digests.
+    pub(crate) tasks: Vec<serde_json::Value>,
+    /// dockerd's image ids for the containers whose name for it would lead to another image.
     pub(crate) by_id: BTreeMap<String, String>,
 }
 
@@ -147,10 +150,18 @@ impl Part for Images {
         Ok(Vec::new())
     }
 
+    fn before_return(&mut self, host: &Host) -> Result<Vec<Step>> {
+        Ok(Vec::from_iter(task_images::name_in_classic_store(
+            host,
+            &self.tasks,
+        )?))
+    }
+
     /// Sends images added since the migration to dockerd, and removes from skep those that dockerd has.
     fn after_return(&mut self, host: &Host) -> Result<Vec<Finding>> {
         let store = open(&host.skep)?;
-        let (findings, by_id) = rollback::give_back(host, &store, &self.users)?;
+        let users = [&self.tasks[..], &self.users].concat();
+        let (findings, by_id) = rollback::give_back(host, &store, &users)?;
         self.by_id = by_id;
         Ok(findings)
     }

@@ -11,6 +11,7 @@ use super::found::FoundImage;
 use super::one_mount::OneMount;
 use super::source::{self, Source};
 use crate::error::Result;
+use crate::fact::Subject;
 use crate::finding::Finding;
 use crate::host::Host;
 use crate::json::each;
@@ -54,7 +55,7 @@ pub(super) fn findings(host: &Host) -> Result<Vec<Finding>> {
             .unwrap_or_default();
         let tags = each(&known["RepoTags"]).filter_map(|it| it.as_str());
         findings.push(tags.fold(Finding::warning(what, advice), |it, tag| {
-            it.leaving("image", tag)
+            it.leaving(&Subject::Image((*tag).to_owned()))
         }));
     }
     findings.extend(untagged(host)?);

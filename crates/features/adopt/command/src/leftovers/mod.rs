@@ -2,6 +2,7 @@
 //! migrated networks and the traffic of skep's containers. The administrator's rules are kept.
 
 mod dockerd_rules;
+mod rule_list;
 
 use std::collections::BTreeSet;
 use std::io::Write;
@@ -16,6 +17,9 @@ use skep_netlink::route::RouteSocket;
 use self::dockerd_rules::{Bridge, CHAINS, JUMPING_CHAINS, is_hairpin};
 use crate::error::{AdoptError, Result};
 
+pub(crate) use self::rule_list::{all_rules, operators_rules};
+
+const PROGRAMS: [&str; 2] = ["iptables", "ip6tables"];
 /// The administrator's own chain.
 const USER: &str = "DOCKER-USER";
 /// The table that dockerd 29 can write instead of iptables' rules.
@@ -24,12 +28,15 @@ const OWN_TABLE: &str = "docker-bridges";
 /// rule with such a condition, and so writes its own beside them.
 const PASSAGE: [&str; 7] = ["-m", "addrtype", "!", "--dst-type", "LOCAL", "-j", "ACCEPT"];
 
-/// Removes these bridges, and all of dockerd's rules. Those of [`open`] stay.
-pub(crate) fn remove(bridges: &[String]) -> Result<()> {
-    let failed = |error: NetlinkError| AdoptError::Api {
+fn failed(error: NetlinkError) -> AdoptError {
+    AdoptError::Api {
         request: "remove Docker's bridges".to_owned(),
         why: error.to_string(),
-    };
+    }
+}
+
+/// These bridges with their current subnets.
+fn dockerds_bridges(names: &[String]) -> Result<Vec<Bridge>> {
     let mut route = RouteSocket::open().map_err(failed)?;
     let links = route.links().map_err(failed)?;
     let addresses = route.addresses().map_err(failed)?;
@@ -43,9 +50,16 @@ pub(crate) fn remove(bridges: &[String]) -> Result<()> {
             subnets: own.map(|address| address.cidr.network()).collect(),
         }
     };
-    let known: Vec<Bridge> = bridges.iter().map(with_subnets).collect();
+    Ok(names.iter().map(with_subnets).collect())
+}
+
+/// Removes these bridges, and all of dockerd's rules. Those of [`open`] stay.
+pub(crate) fn remove(bridges: &[String]) -> Result<()> {
+    let known = dockerds_bridges(bridges)?;
     // The rules go first: after a crash, only a bridge that still exists tells its subnets.
     change(|saved| removal(saved, &known))?;
+    let mut route = RouteSocket::open().map_err(failed)?;
+    let links = route.links().map_err(failed)?;
     for bridge in links.iter().filter(|link| bridges.contains(&link.name)) {
         // A bridge that still has a port is in use by something else.
         if !links.iter().any(|link| link.master == Some(bridge.index)) {
@@ -93,8 +107,7 @@ fn own_tables(nft: &mut NftSocket) -> Vec<Family> {
 
 /// Changes the tables of both families.
 fn change(changes: impl Fn(&str) -> String) -> Result<()> {
-    let programs = ["iptables", "ip6tables"];
-    programs.into_iter().try_for_each(|it| clean(it, &changes))
+    PROGRAMS.into_iter().try_for_each(|it| clean(it, &changes))
 }
 
 /// Changes all tables of one family, each at once.
@@ -198,32 +211,42 @@ fn without(saved: &str, goes: impl Fn(&str, &[&str]) -> bool) -> String {
     out
 }
 
+/// dockerd's chains in a table. The administrator's counts while it has no rule of theirs.
+fn own_chains(table: &str) -> BTreeSet<&str> {
+    // dockerd's own rule there returns, as the end of the chain does.
+    let is_user_chain_unused =
+        !rules(table).any(|rule| rule[0] == USER && rule[1..] != ["-j", "RETURN"]);
+    let chains = table.lines().filter_map(|line| line.strip_prefix(':'));
+    chains
+        .filter_map(|line| line.split(' ').next())
+        .filter(|chain| CHAINS.contains(chain) || (*chain == USER && is_user_chain_unused))
+        .collect()
+}
+
+/// dockerd's rules in a table, outside its own chains.
+fn removed_rules<'t>(table: &'t str, bridges: &[Bridge]) -> Vec<Vec<&'t str>> {
+    let name = table.lines().next().unwrap_or_default();
+    let own = own_chains(table);
+    let is_dockerds = |rule: &Vec<&str>| {
+        let is_jump = own.contains(target(rule)) && JUMPING_CHAINS.contains(&rule[0]);
+        is_jump || bridges.iter().any(|bridge| bridge.has_rule(name, rule))
+    };
+    rules(table).filter(is_dockerds).collect()
+}
+
 /// The commands that remove dockerd's rules, in the notation of `iptables-restore`.
 fn removal(saved: &str, bridges: &[Bridge]) -> String {
     let mut out = String::new();
     for table in tables(saved) {
         let name = table.lines().next().unwrap_or_default();
-        let rules: Vec<Vec<&str>> = rules(table).collect();
-        // dockerd's own rule there returns, as the end of the chain does.
-        let is_users = |rule: &Vec<&str>| rule[0] == USER && rule[1..] != ["-j", "RETURN"];
-        let is_user_chain_unused = !rules.iter().any(is_users);
-        let chains = table.lines().filter_map(|line| line.strip_prefix(':'));
-        let own: BTreeSet<&str> = chains
-            .filter_map(|line| line.split(' ').next())
-            .filter(|chain| CHAINS.contains(chain) || (*chain == USER && is_user_chain_unused))
-            .collect();
+        let own = own_chains(table);
+        let removed = removed_rules(table, bridges);
         let mut deletable = own.clone();
-        let mut lines = Vec::new();
-        for rule in rules.iter().filter(|rule| !own.contains(rule[0])) {
-            let target = target(rule);
-            let is_dockers_jump = own.contains(target) && JUMPING_CHAINS.contains(&rule[0]);
-            if is_dockers_jump || bridges.iter().any(|bridge| bridge.has_rule(name, rule)) {
-                lines.push(format!("-D {}", rule.join(" ")));
-            } else {
-                // The kernel does not delete a chain to which a rule jumps.
-                deletable.remove(target);
-            }
+        // The kernel does not delete a chain to which a rule jumps.
+        for kept in rules(table).filter(|rule| !own.contains(rule[0]) && !removed.contains(rule)) {
+            deletable.remove(target(&kept));
         }
+        let mut lines = Vec::from_iter(removed.iter().map(|rule| format!("-D {}", rule.join(" "))));
         lines.extend(own.iter().map(|chain| format!("-F {chain}")));
         lines.extend(deletable.iter().map(|chain| format!("-X {chain}")));
         if !lines.is_empty() {

@@ -13,6 +13,7 @@ mod keep_digests;
 mod kernel;
 mod node_files;
 mod survey;
+mod worker;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -30,6 +31,8 @@ use crate::finding::Finding;
 use crate::host::{Api, Host};
 use crate::journal::Step;
 use crate::part::Part;
+
+pub(crate) use self::worker::{MANAGED_VARIABLE, stopped_tasks, tasks_at_risk};
 
 /// How long a node may take to reach its swarm before that is reported. With dockerd's managers an election takes 20 s.
 const CONTACT_TIMEOUT: Duration = Duration::from_secs(60);
@@ -113,6 +116,16 @@ impl Swarm {
         Ok(self.unlock_key.clone())
     }
 
+    /// Unlocks the engine that has the node now, if it is locked and the key is known.
+    pub(crate) fn unlock(&self, engine: &Api) -> Result<()> {
+        if let Some(key) = &self.unlock_key
+            && engine.get("/info")?["Swarm"]["LocalNodeState"] == "locked"
+        {
+            engine.post("/swarm/unlock", &json!({"UnlockKey": key.to_string()}))?;
+        }
+        Ok(())
+    }
+
     /// Unlocks the engine that has the node now, and waits until that has reached its swarm.
     fn reach_swarm(&self, engine: &Api, command: &str) -> Result<Vec<Finding>> {
         let begun = Instant::now();
@@ -122,9 +135,8 @@ impl Swarm {
             let swarm = &info["Swarm"];
             match (swarm["LocalNodeState"].as_str(), &self.unlock_key) {
                 (Some("active" | "inactive") | None, _) => return Ok(Vec::new()),
-                (Some("locked"), Some(key)) if !is_unlocked => {
-                    let key = json!({"UnlockKey": key.to_string()});
-                    engine.post("/swarm/unlock", &key)?;
+                (Some("locked"), Some(_)) if !is_unlocked => {
+                    self.unlock(engine)?;
                     is_unlocked = true;
                 }
                 (Some("locked"), None) => {

@@ -1,14 +1,13 @@
 //! Dry-run findings for the swarm: what is not migrated, and when migrating a manager would lose quorum.
 
-use std::collections::BTreeSet;
-
 use serde_json::Value;
 
 use super::kernel::{can_encrypt, lacks_mesh};
+use super::worker;
 use crate::error::Result;
 use crate::finding::Finding;
 use crate::host::Host;
-use crate::json::{self, each, text};
+use crate::json::{each, text};
 
 /// What dockerd says of this node.
 pub(super) fn survey(host: &Host) -> Result<Vec<Finding>> {
@@ -34,18 +33,9 @@ pub(super) fn survey(host: &Host) -> Result<Vec<Finding>> {
         .into_iter()
         .chain(encrypted(&networks));
     if !is_manager {
-        let worker = Finding::migrated("This host stays a worker of its swarm.");
-        let containers = host.dockerd.containers()?;
-        let running = containers
-            .iter()
-            .filter(|it| it["State"]["Running"] == true);
-        let services =
-            Vec::from_iter(running.filter_map(json::service).collect::<BTreeSet<_>>()).join(", ");
-        let busy = (!services.is_empty()).then(|| {
-            let advice = "Only `skep adopt --swarm` on a manager gives them more than 10 seconds to stop, and keeps them from \
-                          starting elsewhere on empty volumes";
-Finding::warning(format!("Tasks on this host are stopped during the migration: {services}."), advice) });
-        return Ok([worker].into_iter().chain(busy).chain(of_kernel).collect());
+        let member = Finding::migrated("This host stays a worker of its swarm.");
+        let busy = worker::stopped_tasks(&host.dockerd.containers()?);
+        return Ok([member].into_iter().chain(busy).chain(of_kernel).collect());
     }
     let mut findings = vec![Finding::migrated(
         "This host stays a manager of its swarm, with all services, secrets, configs and networks.",

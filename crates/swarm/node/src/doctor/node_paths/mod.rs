@@ -118,6 +118,8 @@ fn examine_node(name: &str, node: &ExaminedNode, report: &ProbeReport) -> Vec<Fi
     found.extend(bridges.map(|bridge| down_bridge(name, bridge)));
     let mounts = report.failed_mounts.iter();
     found.extend(mounts.map(|failure| failed_mount(name, failure)));
+    let differences = report.migration_differences.iter();
+    found.extend(differences.map(|text| super::node_facts::migration_difference(name, text)));
     found.extend(report.lacks_memory_limits.then(|| no_memory_limits(name)));
     found.extend(super::features::examine(name, &report.services));
     let time = |seconds| OffsetDateTime::from_unix_timestamp(seconds).ok();
