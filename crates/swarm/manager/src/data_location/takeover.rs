@@ -22,14 +22,14 @@ const NAME: &str = "skep-takeover";
 /// Of each kind, in one transaction.
 const MAX_RECORDS: usize = 20;
 
-/// What skep's leaders know about dockerd's. It exists once the swarm has had a dockerd as a manager.
+/// What skep's leaders know about dockerd's.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Takeover {
     /// The last raft term that had a skep as its leader.
     term: u64,
     /// When skep last took over from a dockerd, in seconds since 1970.
-    pub at: i64,
+    pub at: Option<i64>,
     /// The slots that had no running task then, by service id and number.
     stopped: BTreeSet<(String, u64)>,
 }
@@ -67,23 +67,20 @@ pub async fn begin_term(
     let has_dockerd_manager = view
         .nodes()
         .any(|node| node.role() == NodeRole::Manager && is_dockerd(node));
-    let follows_skep = known
-        .as_ref()
-        .is_some_and(|known| known.term >= previous_term);
-    let takeover = if has_dockerd_manager && !follows_skep {
-        Some(renew_claims(store).await?)
-    } else {
-        known
-    };
-    let Some(takeover) = takeover else {
-        return Ok(());
-    };
-    // Last, so that the next leader repeats an interrupted takeover.
-    let takeover = Takeover { term, ..takeover };
-    store.update(|tx| takeover.put_as(tx, NAME)).await
+    let known = known.unwrap_or_default();
+    if has_dockerd_manager && known.term < previous_term {
+        let takeover = renew_claims(store, term).await?;
+        // Last, so that the next leader repeats an interrupted takeover.
+        return store.update(|tx| takeover.put_as(tx, NAME)).await;
+    }
+    // A store that refuses the record must still get its leader. The next one may then renew the claims without need.
+    let _ = store
+        .update(|tx| Takeover { term, ..known }.put_as(tx, NAME))
+        .await;
+    Ok(())
 }
 
-async fn renew_claims(store: &Store) -> Result<Takeover, UpdateError<TxError>> {
+async fn renew_claims(store: &Store, term: u64) -> Result<Takeover, UpdateError<TxError>> {
     while !store.update(drop_some_records).await? {}
     let view = store.view();
     let mut stopped = BTreeSet::new();
@@ -114,8 +111,8 @@ async fn renew_claims(store: &Store) -> Result<Takeover, UpdateError<TxError>> {
             .await?;
     }
     Ok(Takeover {
-        term: 0,
-        at: now,
+        term,
+        at: Some(now),
         stopped,
     })
 }
@@ -160,4 +157,44 @@ pub(super) fn ended_at(task: &Task) -> i128 {
     let status = task.status.as_ref();
     let time = status.and_then(|status| status.applied_at.or(status.timestamp));
     unix_nanos(&time.unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use skep_objects::swarmkit::{EngineDescription, Node, NodeDescription};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn claims_are_dropped_only_if_a_dockerd_has_led() {
+        for (role, previous_term, is_kept) in [
+            (NodeRole::Manager, 3, true),
+            (NodeRole::Manager, 4, false),
+            (NodeRole::Worker, 4, true),
+        ] {
+            let store = Store::in_memory();
+            begin_term(&store, 3, 2).await.unwrap();
+            let dockerd = Node {
+                id: "a".into(),
+                role: role.into(),
+                description: Some(NodeDescription {
+                    engine: Some(EngineDescription::default()),
+                    ..NodeDescription::default()
+                }),
+                ..Node::default()
+            };
+            let claim = Claim {
+                source: "data".into(),
+                ..Claim::default()
+            };
+            store
+                .update(|tx| tx.create_node(dockerd).and(claim.put(tx)))
+                .await
+                .unwrap();
+            // Terms without a leader do not count.
+            begin_term(&store, 7, previous_term).await.unwrap();
+            let claims = Claim::on(&store.view(), "data").unwrap();
+            assert_eq!(!claims.is_empty(), is_kept, "{role:?} {previous_term}");
+        }
+    }
 }

@@ -169,11 +169,11 @@ impl Leadership {
                     distrust_state(&self.store, self.identity.node_id()).await?;
                     self.forced.clear();
                 }
-                let status = self.node.status().borrow().clone();
-                takeover::begin_term(&self.store, status.term, status.previous_term).await?;
                 self.store
                     .update(|tx| seed(tx, &founder, self.new_cluster.as_ref()))
-                    .await
+                    .await?;
+                let status = self.node.status().borrow().clone();
+                takeover::begin_term(&self.store, status.term, status.previous_term).await
             };
             let error = tokio::select! {
                 () = deposed.cancelled() => return false,

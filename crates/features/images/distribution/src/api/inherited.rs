@@ -59,12 +59,12 @@ async fn is_from_before_takeover(
     spec: &ServiceSpec,
 ) -> bool {
     let view = lookup.api.swarm.view();
-    let Some(takeover) = view.ok().and_then(|view| Takeover::of(&view).ok()?) else {
+    let Some(taken_over_at) = view.ok().and_then(|view| Takeover::of(&view).ok()??.at) else {
         return false;
     };
     let images = lookup.api.images();
     let newest = images.newest_tag(name).await;
-    let Some(tag) = newest.filter(|tag| tag.info.unix_nanos / NANOS_PER_SECOND <= takeover.at)
+    let Some(tag) = newest.filter(|tag| tag.info.unix_nanos / NANOS_PER_SECOND <= taken_over_at)
     else {
         return false;
     };
