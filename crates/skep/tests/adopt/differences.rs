@@ -3,8 +3,12 @@
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
+use std::time::Instant;
+
+use skep_adopt::fact::Property;
 
 use crate::adopt::docker_host::DockerHost;
+use crate::adopt::steps::record_of;
 use crate::adopt::swarm_hosts::SwarmHosts;
 
 /// Runs the command, and `script` while both engines are stopped and skep has its records: that is when it first calls
@@ -149,4 +153,51 @@ fn a_static_address_is_kept_from_neighbours_that_start_first() {
     );
     host.adopt(&[]);
     assert_eq!(host.docker("exec fixed hostname -i"), "172.30.0.2\n");
+}
+
+#[test]
+fn a_rollback_refuses_what_could_not_start_again_and_checks_its_result() {
+    let host = DockerHost::start(&skep_testkit::dockerd().unwrap(), &[]);
+    host.script("touch file; run reader --mount type=bind,src=$PWD/file,dst=/file");
+    host.adopt(&[]);
+    host.script("rm file");
+    let said = host.refusal(&["--undo"]);
+    assert!(
+        said.contains("Container reader could not start again"),
+        "{said}"
+    );
+    assert_eq!(host.skep("ps --format {{.Names}}").ok().trim(), "reader");
+
+    let difference = "The container reader does not run";
+    let said = host.refusal(&["--undo", "--force"]);
+    assert!(said.contains(difference), "{said}");
+    assert!(doctor(&host).contains(difference));
+    host.script("touch file; docker start reader");
+    assert!(!doctor(&host).contains(difference));
+}
+
+/// Prints how long a record takes. The command takes one before the stop, and at least one after the start.
+#[test]
+fn a_host_with_100_containers_has_no_difference() {
+    let host = DockerHost::start(&skep_testkit::dockerd().unwrap(), &[]);
+    host.script("docker network create back; for it in $(seq 100); do run c$it --network back -p $((9000 + it)):80; done");
+    let timed_record = |engine: &str| {
+        let begun = Instant::now();
+        let record = record_of(&host.at("docker.sock"));
+        println!("a record of {engine} took {:.2?}", begun.elapsed());
+        record
+    };
+    let before = timed_record("dockerd");
+    let names = before
+        .facts
+        .iter()
+        .filter(|fact| matches!(fact.property, Property::Name(_)));
+    assert_eq!(names.count(), 100);
+    let begun = Instant::now();
+    println!(
+        "{}The command took {:.2?}",
+        host.adopt(&[]),
+        begun.elapsed()
+    );
+    assert_eq!(before.differences(&timed_record("skep")), []);
 }

@@ -8,13 +8,11 @@ use std::path::Path;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 use rand::{Rng as _, SeedableRng as _};
-use skep_adopt::check::Record;
 use skep_adopt::fact::{Fact, Property, Subject};
-use skep_adopt::host::Api;
-use skep_client::{Client, Endpoint};
 use skep_testkit::eventually;
 
 use crate::adopt::generated::seeds;
+use crate::adopt::steps::record_of;
 use crate::adopt::swarm_hosts::SwarmHosts;
 
 const HOSTS: usize = 3;
@@ -127,14 +125,14 @@ impl Past {
         order.shuffle(&mut self.rng);
         let jobs = self.swarm.task_ids("job");
         for host in order {
-            let before = Vec::from_iter((0..HOSTS).map(|host| self.record(host)));
+            let before = Vec::from_iter((0..HOSTS).map(|host| record_of(&self.swarm.socket(host))));
             println!("host {host}: {}", change(&mut self.swarm, host));
             for (other, before) in before.iter().enumerate() {
                 let is_kept = |fact: &Fact| {
                     matches!(fact.subject, Subject::Container(_))
                         || matches!(fact.property, Property::DataOn { .. })
                 };
-                let differences = before.differences(&self.record(other));
+                let differences = before.differences(&record_of(&self.swarm.socket(other)));
                 assert!(!differences.iter().any(is_kept), "{differences:?}");
                 self.swarm.await_name(
                     other,
@@ -154,16 +152,6 @@ impl Past {
             self.assert_no_row_is_lost("db");
             self.assert_no_row_is_lost("shop_app");
         }
-    }
-
-    fn record(&self, host: usize) -> Record {
-        let runtime = tokio::runtime::Runtime::new().unwrap();
-        let client = Client::new(
-            Ok(Endpoint::Unix(self.swarm.socket(host))),
-            None,
-            Vec::new(),
-        );
-        Record::of(&Api::new(client, runtime.handle().clone())).unwrap()
     }
 
     fn migrate(&mut self) {

@@ -1,6 +1,11 @@
 //! What the tests of swarms with a past do to them, and read from them.
 
+use std::path::Path;
+
 use serde_json::Value;
+use skep_adopt::check::Record;
+use skep_adopt::host::Api;
+use skep_client::{Client, Endpoint};
 use skep_testkit::eventually;
 
 use crate::adopt::docker_host::output;
@@ -8,6 +13,13 @@ use crate::adopt::swarm_hosts::SwarmHosts;
 
 /// A program that idles, and exits on SIGTERM.
 pub const IDLE: &str = "trap 'exit 0' TERM; sleep 9999 & wait";
+
+/// What `skep adopt` records of the engine at this socket.
+pub fn record_of(socket: &Path) -> Record {
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let client = Client::new(Ok(Endpoint::Unix(socket.to_owned())), None, Vec::new());
+    Record::of(&Api::new(client, runtime.handle().clone())).unwrap()
+}
 
 impl SwarmHosts {
     /// Runs a script on a host, whose `docker` talks to its current engine. It has `$IMAGE`, `$IDLE` and `$COMPOSE`.

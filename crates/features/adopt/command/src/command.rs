@@ -70,8 +70,8 @@ async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
                 fleet::survey_others(engine, report)?;
             } else {
                 let differences = fleet::migrate_others(engine, &root, report)?;
-                show_differences(&differences);
                 if !differences.is_empty() {
+                    show_differences(&differences);
                     return refuse(
                         "The remaining hosts were not migrated: run the command again to continue",
                     );
@@ -149,10 +149,10 @@ fn adopt(
     show(&findings);
     let is_blocked = migrate::is_blocked(&findings);
     if dry_run && !is_blocked {
-        println!(
-            "To be checked afterwards:\n  {}.",
-            migrate::record(&host.dockerd)?.summary()
-        );
+        let summary = migrate::record(&host.dockerd)?.summary();
+        if !summary.is_empty() {
+            println!("To be checked afterwards:\n  {summary}.");
+        }
         println!(
             "\nContainers will be down for their own stop and start, plus about 2 seconds. Docker's data is kept \
              until\n`skep adopt --finish`. Nothing has changed yet."

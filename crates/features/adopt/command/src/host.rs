@@ -1,6 +1,8 @@
 //! [`Host`]: the data roots and API clients of both engines.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use serde_json::Value;
@@ -70,11 +72,17 @@ pub(crate) fn adoption(skep: &Path) -> PathBuf {
 pub struct Api {
     client: Client,
     runtime: Handle,
+    /// Each is waited for only once.
+    silent_registries: Mutex<BTreeSet<String>>,
 }
 
 impl Api {
     pub fn new(client: Client, runtime: Handle) -> Self {
-        Self { client, runtime }
+        Self {
+            client,
+            runtime,
+            silent_registries: Mutex::default(),
+        }
     }
 
     /// The client itself, for streams: [`Api::wait`] for what it returns.
@@ -95,16 +103,32 @@ impl Api {
 
     /// Why the image's registry does not confirm that it has it, if it does not.
     pub(crate) fn registry_error(&self, image: &str) -> Option<String> {
-        let path = format!("/distribution/{image}/json");
-        let request = self
-            .client
-            .send(http::Method::GET, &path, &[REGISTRY_ONLY], full(""));
-        match self.wait(async { tokio::time::timeout(REGISTRY_TIMEOUT, request).await }) {
-            Ok(answer) => answer
-                .err()
-                .map(|error| error.message.lines().next().unwrap_or_default().to_owned()),
-            Err(_) => Some("its registry does not answer".to_owned()),
+        let registry = image.split('/').next().unwrap_or_default();
+        let mut silent = self
+            .silent_registries
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        if !silent.contains(registry) {
+            let path = format!("/distribution/{image}/json");
+            let request = self
+                .client
+                .send(http::Method::GET, &path, &[REGISTRY_ONLY], full(""));
+            if let Ok(answer) =
+                self.wait(async { tokio::time::timeout(REGISTRY_TIMEOUT, request).await })
+            {
+                return Some(
+                    answer
+                        .err()?
+                        .message
+                        .lines()
+                        .next()
+                        .unwrap_or_default()
+                        .to_owned(),
+                );
+            }
+            silent.insert(registry.to_owned());
         }
+        Some("its registry does not answer".to_owned())
     }
 
     pub fn wait<T>(&self, answer: impl Future<Output = T>) -> T {

@@ -160,12 +160,8 @@ fn leave_docker(
     }
     parts.containers.ran.clone_from(&migration.ran);
     let (begun, live) = stop_docker(migration, host, parts, report)?;
-    if migration.before.has_firewall_rules() {
-        // What dockerd has removed at its stop was its own, whatever form it had.
-        migration
-            .before
-            .retain_firewall_rules(&leftovers::all_rules());
-    }
+    // What dockerd has removed at its stop was its own, whatever form it had. A thread keeps this out of the downtime.
+    let remaining_rules = std::thread::spawn(leftovers::all_rules);
     if live.is_none() {
         mounts::release_containers(&migration.docker)?;
     }
@@ -180,6 +176,9 @@ fn leave_docker(
     }
     for part in parts.all() {
         steps.extend(part.after_stop(host)?);
+    }
+    if let Ok(rules) = remaining_rules.join() {
+        migration.before.retain_firewall_rules(&rules);
     }
     match live {
         Some(live) => {

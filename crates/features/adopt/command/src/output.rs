@@ -6,6 +6,7 @@ use crate::finding::{Finding, Verdict};
 
 pub(crate) fn show_differences(differences: &[Fact]) {
     if differences.is_empty() {
+        println!("The check has found no unannounced difference.");
         return;
     }
     println!("Differences that were not announced:");

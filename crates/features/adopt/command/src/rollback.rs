@@ -21,7 +21,7 @@ use crate::migrate::{record, start_dockerd, undo_steps};
 use crate::migration::Migration;
 use crate::part::Part as _;
 use crate::parts::{Parts, Report};
-use crate::rollback_plan::{announce, check_tasks, is_returned};
+use crate::rollback_plan::{announce, check_restarts, is_returned};
 use crate::undo_check::{self, UndoCheck};
 use crate::{copies, mounts, start, step, swarm, systemd, tree};
 
@@ -29,7 +29,7 @@ use crate::{copies, mounts, start, step, swarm, systemd, tree};
 const MIN_FREE_MB: u64 = 32;
 
 /// Rolls back. Returns findings for what Docker cannot take, and the differences that were not announced. skep's daemon runs
-/// before and after, even on failure. With `force`, tasks may lose their image or their node.
+/// before and after, even on failure. `force` skips [`check_restarts`].
 pub(crate) fn undo(
     migration: &mut Migration,
     host: &Host,
@@ -59,7 +59,7 @@ pub(crate) fn undo(
         rollback.check_supported(host)?;
         check_steps(migration, host, &rollback, true)?;
         if !force {
-            check_tasks(host, skep, &containers, &parts.images.tasks)?;
+            check_restarts(host, skep, &containers, &parts.images.tasks)?;
         }
     }
     for part in parts.all() {

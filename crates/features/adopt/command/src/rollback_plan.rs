@@ -1,10 +1,10 @@
-//! What a rollback says before it stops anything: what will change, and which tasks it cannot keep.
+//! What a rollback says before it stops anything: what will change, and what it could not start again.
 
 use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use crate::containers::anonymous_volumes_of_task;
+use crate::containers::{anonymous_volumes_of_task, obstacles};
 use crate::error::{AdoptError, Result};
 use crate::fact::{Fact, Property, Subject};
 use crate::host::{Api, Host};
@@ -13,8 +13,8 @@ use crate::json::{name, text};
 use crate::parts::Report;
 use crate::swarm;
 
-/// Fails if a task would lose its image or the node of its data.
-pub(crate) fn check_tasks(
+/// Fails if something could not start again, or a task would lose its image or the node of its data.
+pub(crate) fn check_restarts(
     host: &Host,
     skep: &Api,
     containers: &[Value],
@@ -22,6 +22,9 @@ pub(crate) fn check_tasks(
 ) -> Result<()> {
     let mut problems = swarm::tasks_at_risk(skep, containers)?;
     problems.extend(task_images::unavailable(host, skep, with_digests));
+    for finding in obstacles::findings(skep, containers)? {
+        problems.push(format!("{} {}", finding.what, finding.advice));
+    }
     if problems.is_empty() {
         return Ok(());
     }

@@ -69,8 +69,10 @@ impl Record {
     }
 
     fn add_network(&mut self, network: &Value) {
-        // A worker has a swarm's network only while it uses it. Each engine makes `bridge` from its own settings.
-        if network["Scope"] != "local" && !self.has_swarm() || name(network) == "bridge" {
+        // A worker has a swarm's network only while it uses it. Each engine makes the predefined ones itself.
+        if network["Scope"] != "local" && !self.has_swarm()
+            || matches!(name(network), "bridge" | "host" | "none")
+        {
             return;
         }
         let subject = &Subject::Network(name(network).to_owned());

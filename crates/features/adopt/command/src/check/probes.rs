@@ -17,8 +17,10 @@ use crate::json::{each, entries};
 const LISTEN: &str = "0A";
 /// Where both engines serve names, in a container's network namespace.
 const NAME_SERVER: &str = "127.0.0.11:53";
-/// For all containers together. An engine passes a name that it does not know to the host's name servers, which may be slow.
+/// For all containers that are asked together. An engine passes a name that it does not know to the host's name servers, which may be slow.
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(1);
+/// Well below the usual limit of open files.
+const MAX_SOCKETS: usize = 256;
 const MAX_ANSWER_BYTES: usize = 4096;
 
 /// The published TCP ports on which a container listens. Reads the socket tables, so that its program sees no connection.
@@ -47,6 +49,13 @@ pub(super) fn listening(container: &Value) -> BTreeSet<u16> {
 
 /// For each container, those of its names that its name server resolves.
 pub(super) fn resolve_all(questions: &[(&Value, Vec<String>)]) -> Vec<Vec<String>> {
+    questions
+        .chunks(MAX_SOCKETS)
+        .flat_map(resolve_together)
+        .collect()
+}
+
+fn resolve_together(questions: &[(&Value, Vec<String>)]) -> Vec<Vec<String>> {
     // A container may have ended since it was inspected.
     let sockets = Vec::from_iter(
         questions

@@ -41,12 +41,6 @@ impl Record {
         );
     }
 
-    pub(crate) fn has_firewall_rules(&self) -> bool {
-        self.facts
-            .iter()
-            .any(|fact| matches!(fact.subject, Subject::FirewallRule(_)))
-    }
-
     /// Also expects the tasks that ran in an earlier record.
     pub(crate) fn add_running_tasks(&mut self, earlier: Self) {
         let running = earlier
@@ -94,8 +88,11 @@ impl Record {
     }
 
     fn is_expected(&self, fact: &Fact, after: &Self) -> bool {
-        let should_run =
-            !self.unstable.contains(&fact.subject) && !after.ended.contains(&fact.subject);
+        let needs_process = fact.needs_time() || matches!(fact.property, Property::DataOn { .. });
+        if needs_process && self.unstable.contains(&fact.subject) {
+            return false;
+        }
+        let should_run = !after.ended.contains(&fact.subject);
         match (&fact.subject, &fact.property) {
             (Subject::Task { service, .. }, Property::Runs) => {
                 should_run && after.wanting_tasks.contains(service)

@@ -14,7 +14,7 @@ mod logs;
 mod networks;
 mod new_containers;
 mod new_objects;
-mod obstacles;
+pub(crate) mod obstacles;
 mod old_paths;
 mod rollback;
 mod skep_state;

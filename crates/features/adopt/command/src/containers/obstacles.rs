@@ -6,10 +6,10 @@ use crate::check::task_of_container;
 use crate::error::Result;
 use crate::fact::Property;
 use crate::finding::Finding;
-use crate::host::{Api, Host};
+use crate::host::Api;
 use crate::json::{each, name, service, text};
 
-pub(super) fn findings(host: &Host, containers: &[Value]) -> Result<Vec<Finding>> {
+pub(crate) fn findings(engine: &Api, containers: &[Value]) -> Result<Vec<Finding>> {
     let running = Vec::from_iter(
         containers
             .iter()
@@ -22,7 +22,7 @@ pub(super) fn findings(host: &Host, containers: &[Value]) -> Result<Vec<Finding>
     {
         found.extend(missing_bind_sources(container));
         found.extend(missing_partners(container, &running));
-        found.extend(task_image(&host.dockerd, container)?);
+        found.extend(task_image(engine, container)?);
     }
     found.dedup();
     Ok(found)
@@ -75,7 +75,7 @@ fn missing_partners(container: &Value, running: &[&Value]) -> Vec<Finding> {
         if let Some(partner) = partner.filter(|partner| !runs_again(partner)) {
             found.push(Finding::blocker(
                 format!(
-                    "{} could not start again: it has {flag} container:{partner}, which is gone, is stopped, or ends with Docker.",
+                    "{} could not start again: it has {flag} container:{partner}, which is gone, is stopped, or ends with the engine.",
                     title(container)
                 ),
                 "Re-create it with a container that runs, or stop it",
@@ -86,7 +86,7 @@ fn missing_partners(container: &Value, running: &[&Value]) -> Vec<Finding> {
 }
 
 /// A task gets a new container, from the image that its name leads to by then.
-fn task_image(dockerd: &Api, container: &Value) -> Result<Option<Finding>> {
+fn task_image(engine: &Api, container: &Value) -> Result<Option<Finding>> {
     let Some(task) = task_of_container(container) else {
         return Ok(None);
     };
@@ -94,7 +94,7 @@ fn task_image(dockerd: &Api, container: &Value) -> Result<Option<Finding>> {
         text(&container["Config"], "Image"),
         text(container, "Image"),
     );
-    let local = dockerd.find(&format!("/images/{image}/json"))?;
+    let local = engine.find(&format!("/images/{image}/json"))?;
     if local.as_ref().is_some_and(|local| local["Id"] == id) {
         return Ok(None);
     }
@@ -108,7 +108,7 @@ fn task_image(dockerd: &Api, container: &Value) -> Result<Option<Finding>> {
         format!("To keep its image, run `docker tag {id} {tag}`")
     };
     if local.is_none()
-        && let Some(error) = dockerd.registry_error(image)
+        && let Some(error) = engine.registry_error(image)
     {
         let what = format!(
             "{title} could not start again: this host no longer has the name {image}, and it cannot be pulled ({error})."

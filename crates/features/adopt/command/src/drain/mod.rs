@@ -1,8 +1,7 @@
 //! Drains a node before its host is migrated, so that no request is lost, and activates it afterwards.
 //!
 //! Once extra replicas run elsewhere, the node is drained if all its tasks can leave. Otherwise those that can are removed one
-//! by one. The state is kept in the
-//! swarm, as labels, so any later run can resume.
+//! by one. The state is kept in the swarm, as labels, so any later run can resume.
 
 mod availability;
 mod decision;

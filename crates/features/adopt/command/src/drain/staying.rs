@@ -7,6 +7,7 @@
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
+use skep_objects::reference::{DEFAULT_DOMAIN, Reference};
 
 use super::availability::restrict;
 use super::decision::{Leaving, could_lose_data};
@@ -138,10 +139,16 @@ fn replaced_first(engine: &Api, service: &Value) -> Finding {
         text(spec, "Name")
     );
     let image = text(&spec["TaskTemplate"]["ContainerSpec"], "Image");
-    let advice = engine.registry_error(image).map(|error| {
+    // A lookup would count against Docker Hub's limit of pulls.
+    let is_on_hub = Reference::parse(image).is_ok_and(|name| name.domain() == DEFAULT_DOMAIN);
+    let error = match (is_on_hub, image.contains('@')) {
+        (true, true) => None,
+        (true, false) => Some("it was deployed without a digest".to_owned()),
+        (false, _) => engine.registry_error(image),
+    };
+    let advice = error.map(|error| {
         format!(
-            "Its image cannot be pulled without a login, or not at all ({error}). Unless the other nodes have it or can pull it, \
-             the replicas restart on this host"
+            "Other nodes may be unable to pull its image ({error}). Load it there, or the replicas may restart on this host"
         )
     });
     Finding::warning(what, advice.unwrap_or_default())
