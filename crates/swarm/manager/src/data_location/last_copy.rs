@@ -13,7 +13,7 @@ use super::names::{Read, describe, hostname, is_group};
 use super::search::{new_claim, unused_copies};
 use super::slot::DataSlot;
 use super::takeover::{Takeover, ended_at};
-use crate::endpoints::is_dockerd;
+use crate::node_change::is_dockerd;
 use crate::volumes::replicated::state;
 
 const NANOS_PER_SECOND: i128 = 1_000_000_000;

@@ -15,7 +15,7 @@ use super::inventory::Inventory;
 use super::names::{Read, is_group};
 use super::search::new_claim;
 use super::slot::DataSlot;
-use crate::endpoints::is_dockerd;
+use crate::node_change::is_dockerd;
 use crate::transitions::is_live;
 
 const NAME: &str = "skep-takeover";

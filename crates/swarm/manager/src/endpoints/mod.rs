@@ -16,5 +16,4 @@ mod table;
 
 pub use server::{EndpointTables, EndpointsServer};
 pub use table::exposed_port;
-pub use table::is_dockerd;
 pub(crate) use table::{data_path_address, is_ingress};

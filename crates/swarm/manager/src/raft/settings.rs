@@ -8,7 +8,7 @@ use skep_store::raft::{RaftNode, SnapshotPolicy};
 use skep_store::{Event, Object, Store, View};
 use tracing::info;
 
-use crate::endpoints::is_dockerd;
+use crate::node_change::is_dockerd;
 
 /// Runs until the store is closed.
 pub(super) async fn follow(store: Store, node: RaftNode) {

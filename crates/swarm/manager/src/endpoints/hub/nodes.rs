@@ -12,9 +12,9 @@ use super::{
     stream::{Change, NetworkUpdate},
 };
 use crate::endpoints::table::{
-    data_path_address, is_dockerd, is_ingress, node_endpoint, node_networks, task_networks,
+    data_path_address, is_ingress, node_endpoint, node_networks, task_networks,
 };
-use crate::node_change::is_down;
+use crate::node_change::{is_dockerd, is_down};
 
 /// Whether the node runs skep and so opens a stream for these tables. A dockerd never does.
 fn is_skep(node: &Node) -> bool {

@@ -21,6 +21,7 @@ use skep_store::{StoreObject, View};
 use skep_template::task::{TaskContext, task_name};
 
 use crate::named::proxied_ports;
+use crate::node_change::is_dockerd;
 
 pub use skep_objects::{DATA_PATH_LABEL, WIREGUARD_LABEL};
 /// The prefix of the service labels that nodes receive.
@@ -331,14 +332,6 @@ fn engine_label<'a>(node: &'a Node, key: &str) -> Option<&'a str> {
         .get(key)
         .map(String::as_str)
         .filter(|value| !value.is_empty())
-}
-
-/// Whether the node runs dockerd. skep nodes report their data path address. A node without a
-/// description counts as skep.
-pub fn is_dockerd(node: &Node) -> bool {
-    let description = node.description.as_ref();
-    let engine = description.and_then(|description| description.engine.as_ref());
-    engine.is_some_and(|engine| !engine.labels.contains_key(DATA_PATH_LABEL))
 }
 
 /// The address at which a node receives packets of overlay networks.
