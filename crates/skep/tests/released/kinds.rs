@@ -18,6 +18,7 @@ const UNRELEASED: &[&str] = &[
     "skep.pending-lookup",
     "skep.stack",
     "skep.stack-source",
+    "skep.takeover",
 ];
 
 #[test]
