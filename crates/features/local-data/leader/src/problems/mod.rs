@@ -4,13 +4,14 @@ mod missing_data;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use skep_manager::is_dockerd;
 use skep_manager::local_data::{
     Claim, DataMove, DataSlot, DataUse, NodeVolume, argument_for, describe, hostname, is_in_doubt,
     tasks_with,
 };
 use skep_objects::DATA_LABEL;
 use skep_objects::problems::{Level, Problem, Subject, list};
-use skep_objects::swarmkit::Task;
+use skep_objects::swarmkit::{NodeRole, Task};
 use skep_objects::volume_moves::Phase;
 use skep_store::records::Record as _;
 use skep_store::{StoreObject as _, View};
@@ -41,8 +42,13 @@ pub fn all(view: &View) -> Vec<Problem> {
         .flatten()
         .flat_map(|moving| moving.sources)
         .collect();
+    // A dockerd may lead, and have placed the tasks elsewhere since the claims were made.
+    let has_dockerd_manager = view
+        .nodes()
+        .any(|node| node.role() == NodeRole::Manager && is_dockerd(node));
     let strays = by_source
         .iter()
+        .filter(|_| !has_dockerd_manager)
         .filter(|(source, _)| !moving.contains(*source))
         .filter_map(|(source, users)| stray_volume(view, source, users));
     left.chain(moves).chain(splits).chain(strays).collect()
@@ -179,7 +185,8 @@ fn stray_volume(view: &View, source: &str, users: &[(DataSlot, Claim)]) -> Optio
         (
             format!("Docker may have run {name} there before. It uses the one on {here}"),
             format!(
-                "`skep service move --no-copy {name} {}` or removing the volume on {hosts} ends this warning",
+                "if that is the right data, `skep service move --no-copy {name} {}` ends this warning. With another node, \
+                 the command switches to that node's copy. It deletes nothing",
                 argument_for(view, &claim.node)
             ),
         )
