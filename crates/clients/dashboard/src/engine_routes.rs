@@ -119,7 +119,7 @@ const ADMINISTRATOR: &[&str] = &[
     "POST system/dump",
     "GET swarm",
     "GET swarm/firewall",
-    "GET swarm/leader",
+    "GET swarm/session",
     "GET swarm/unlockkey",
     "POST swarm/init",
     "POST swarm/join",

@@ -163,8 +163,8 @@ fn a_worker_does_not_roll_back_a_task_with_data_while_dockerd_leads() {
         &format!("node update --availability active {}", swarm.host(0).name),
     );
     eventually("the worker has found the new leader", || {
-        let leader = swarm.get(1, "/swarm/leader");
-        (leader["IsSkep"] == true)
+        let leader = swarm.get(1, "/swarm/session");
+        (leader["HasSkepLeader"] == true)
             .then_some(())
             .ok_or(leader.to_string())
     });
@@ -201,7 +201,7 @@ fn a_locked_manager_keeps_its_gateway_bridge_and_its_containers_and_finishes_wit
 }
 
 #[test]
-fn a_completed_global_job_stays_completed_when_the_leader_is_migrated_first() {
+fn a_completed_global_job_stays_completed_when_the_only_manager_is_migrated_and_rolled_back() {
     let mut swarm = manager_and_workers(1);
     swarm.script(
         0,
@@ -220,4 +220,66 @@ fn a_completed_global_job_stays_completed_when_the_leader_is_migrated_first() {
             swarm.docker(0, "service ps job")
         );
     }
+}
+
+#[test]
+fn a_completed_global_job_stays_completed_when_the_leader_is_migrated_first() {
+    let mut swarm = SwarmHosts::start(3, &skep_testkit::newest_dockerd().unwrap());
+    swarm.init("");
+    swarm.join(1, "manager");
+    swarm.join(2, "manager");
+    swarm.script(
+        0,
+        "docker service create -q --name job --mode global-job $IMAGE true",
+    );
+    swarm.create_database("db");
+    swarm.reschedule("db", 0);
+    swarm.adopt(0);
+    // A dockerd runs a job again whose desired state is any other.
+    let states = swarm.docker(1, "service ps --format {{.DesiredState}} job");
+    assert_eq!(states, ["Complete"; 3].join("\n"));
+}
+
+#[test]
+fn a_swarm_that_skep_has_created_returns_to_docker_once_nothing_is_in_the_way() {
+    let mut swarm = SwarmHosts::start(1, &skep_testkit::newest_dockerd().unwrap());
+    swarm.adopt(0);
+    swarm.init("");
+    let node = swarm.host(0).name.clone();
+    swarm.script(
+        0,
+        &format!(
+            "docker network create -d overlay --attachable --subnet 10.88.0.0/24 shared
+             docker run -d --stop-signal KILL --name free --network shared $IMAGE sleep 9999
+             docker run -d --stop-signal KILL --name fixed --network shared --ip 10.88.0.77 $IMAGE sleep 9999
+             docker service create -q --name web --replicas 3 --network shared $IMAGE sh -c \"$IDLE\"
+             docker node update --availability pause {node}"
+        ),
+    );
+    let refused = swarm.adoption(0, &["--undo"]).output().unwrap();
+    let said = String::from_utf8_lossy(&refused.stderr);
+    for obstacle in [
+        "IPv6 subnet of the network ingress",
+        "container free could not join shared",
+    ] {
+        assert!(said.contains(obstacle), "{refused:?}");
+    }
+    swarm.script(
+        0,
+        &format!(
+            "docker node update --availability active {node}; echo y | docker network rm ingress"
+        ),
+    );
+    eventually("the old network is gone", || {
+        let said = swarm.try_docker(0, "network create -d overlay --ingress ingress");
+        (!said.contains("Error")).then_some(()).ok_or(said)
+    });
+    swarm.roll_back(0);
+    assert!(swarm.skep(0, "info").contains("Swarm: inactive"));
+    swarm.await_name(0, "free", "10.88.0.77");
+    swarm.script(
+        0,
+        "timeout 60 docker service create -q --name port -p 8080:80 $IMAGE sh -c \"$IDLE\"",
+    );
+    swarm.adopt(0);
 }

@@ -125,7 +125,7 @@ impl SwarmNode {
                 };
                 match given {
                     Some(network) => return Ok(Attachment { id, network }),
-                    // An earlier attachment, which the managers do not know to have ended yet.
+                    // An earlier attachment, which the managers do not know to have ended yet, or one without an address.
                     None => self.detach(&id).await?,
                 }
             }
@@ -155,7 +155,10 @@ impl SwarmNode {
     async fn assign_to_self(&self, attachment: &str) -> Infallible {
         for attempt in 0.. {
             tokio::time::sleep(ASSIGNMENT_DELAY).await;
-            let Some(session) = self.session().filter(is_refused_by_dockerd) else {
+            let Some(session) = self
+                .session()
+                .filter(|_| self.is_paused_or_drained() && !self.has_skep_leader())
+            else {
                 continue;
             };
             let request = UpdateTaskStatusRequest {
@@ -179,6 +182,11 @@ impl SwarmNode {
     pub fn has_skep_leader(&self) -> bool {
         self.session()
             .is_some_and(|session| session.has_skep_leader)
+    }
+
+    pub fn is_paused_or_drained(&self) -> bool {
+        let spec = self.session().and_then(|session| session.node?.spec);
+        spec.is_some_and(|spec| spec.availability() != Availability::Active)
     }
 
     fn session(&self) -> Option<SessionState> {
@@ -304,11 +312,6 @@ impl SwarmNode {
         let channel = skep_rpc::connect(&peer.addr, &identity).await;
         Ok(channel.map_err(BootstrapError::from)?)
     }
-}
-
-fn is_refused_by_dockerd(session: &SessionState) -> bool {
-    let spec = session.node.as_ref().and_then(|node| node.spec.as_ref());
-    !session.has_skep_leader && spec.is_some_and(|spec| spec.availability() != Availability::Active)
 }
 
 fn refused(error: &SwarmError) -> EngineError {

@@ -141,6 +141,11 @@ impl Attachments {
         self.set(attachment, AttachmentState::Granted(network));
     }
 
+    /// Called instead of [`Attachments::give`] if the task cannot start.
+    pub fn withhold(&self, attachment: &str) {
+        self.set(attachment, AttachmentState::Released);
+    }
+
     /// The managers' task is gone.
     pub fn forget(&self, attachment: &str) {
         self.0

@@ -57,7 +57,7 @@ async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
         let _lock = lock::take(&skep.socket()?)?;
         let root = skep_root(&skep)?;
         if accept {
-            return accept_differences(&root);
+            return accept_differences(&skep, &root);
         }
         let migration = Migration::load(&root)?;
         if swarm {
@@ -301,10 +301,8 @@ fn conclude(outcome: &Outcome) -> Result<()> {
     }
 }
 
-fn accept_differences(root: &Path) -> Result<()> {
-    // A file that cannot be read is accepted too, because nothing else would end its problem.
-    let differences =
-        check::stored_differences(root).unwrap_or_else(|error| vec![error.to_string()]);
+fn accept_differences(skep: &Api, root: &Path) -> Result<()> {
+    let differences = skep.wait(check::open_differences(root.to_owned()));
     check::accept(root)?;
     if differences.is_empty() {
         println!("There are no differences to accept.");

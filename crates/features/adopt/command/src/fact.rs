@@ -4,6 +4,9 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+const RETURN_TO_DATA: &str =
+    "`skep service move --no-copy` returns it, or a constraint while a dockerd leads";
+
 /// What a fact is about. Objects are known by name, because a rollback may give them other IDs.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Subject {
@@ -67,6 +70,11 @@ pub struct Fact {
 }
 
 impl Subject {
+    /// Whether it is a task that the swarm may place on any node.
+    pub(crate) fn is_replica(&self) -> bool {
+        matches!(self, Self::Task { slot, .. } if slot.parse::<u64>().is_ok())
+    }
+
     #[must_use]
     pub fn with(&self, property: Property) -> Fact {
         Fact {
@@ -115,9 +123,15 @@ impl Fact {
             Property::Exists if self.subject == Subject::Swarm => "does not answer".to_owned(),
             Property::Exists => "is missing".to_owned(),
             Property::Runs => "does not run".to_owned(),
+            // A replica without data is announced.
+            Property::RunsHere if self.subject.is_replica() => {
+                format!("does not run on this host, which has its data. {RETURN_TO_DATA}")
+            }
             Property::RunsHere => "does not run on this host".to_owned(),
             Property::DataOn { hostname, .. } => {
-                format!("runs on another node than {hostname}, which has its data")
+                format!(
+                    "runs on another node than {hostname}, which has its data. {RETURN_TO_DATA}"
+                )
             }
             Property::Setting { name, .. } => format!("has another value of {name}"),
             Property::NetworkSetting(setting) => format!("has lost its setting {setting}"),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use skep_engine::adopted::AdoptedVolume;
 use skep_files::FileError;
@@ -21,15 +21,17 @@ use crate::migrate::{record, start_dockerd, undo_steps};
 use crate::migration::Migration;
 use crate::part::Part as _;
 use crate::parts::{Parts, Report};
-use crate::rollback_plan::{announce, check_restarts, is_returned};
+use crate::rollback_plan::{announce, is_returned, obstacles};
 use crate::undo_check::{self, UndoCheck};
 use crate::{copies, mounts, start, step, swarm, systemd, tree};
 
 /// Free space needed for the journal, the restored records and dockerd's start.
 const MIN_FREE_MB: u64 = 32;
+/// How long dockerd's agent takes to end the attachments that it finds at its start.
+const ATTACHMENT_CLEANUP: Duration = Duration::from_secs(2);
 
 /// Rolls back. Returns findings for what Docker cannot take, and the differences that were not announced. skep's daemon runs
-/// before and after, even on failure. `force` skips [`check_restarts`].
+/// before and after, even on failure. With `force`, it goes on despite [`obstacles`].
 pub(crate) fn undo(
     migration: &mut Migration,
     host: &Host,
@@ -38,13 +40,14 @@ pub(crate) fn undo(
     report: Report,
 ) -> Result<(Vec<Finding>, Vec<Fact>)> {
     let mut parts = Parts::new(report);
-    let now = match (&migration.rollback, migration.journal()?.is_empty()) {
+    let mut now = match (&migration.rollback, migration.journal()?.is_empty()) {
         // A previous run crashed after undoing the journal.
         (Some(known), true) => known.clone(),
         // A previous run may have crashed while it stopped containers.
         (Some(known), false) => SkepObjects::of(skep)?.running_as_in(known),
         (None, _) => SkepObjects::of(skep)?,
     };
+    now.forget_assigned_addresses(&migration.skep)?;
     let mut rollback = Rollback {
         now,
         own: migration.own.clone(),
@@ -58,8 +61,15 @@ pub(crate) fn undo(
         Rollback::check_records(host)?;
         rollback.check_supported(host)?;
         check_steps(migration, host, &rollback, true)?;
-        if !force {
-            check_restarts(host, skep, &containers, &parts.images.tasks)?;
+        let obstacles = obstacles(host, skep, &containers, &parts.images.tasks)?;
+        if !obstacles.is_empty() {
+            let list = obstacles.join("\n  ");
+            if !force {
+                return Err(AdoptError::Refused(format!(
+                    "Nothing has changed, because:\n  {list}\nTo roll back nevertheless, add --force"
+                )));
+            }
+            report(&format!("Going on because of --force, although:\n  {list}"));
         }
     }
     for part in parts.all() {
@@ -158,7 +168,13 @@ fn give_back(
     }
     findings.extend(rollback.hand_over(host, &parts.images.by_id)?);
     let to_start: BTreeSet<String> = rollback.to_start.iter().cloned().collect();
-    findings.extend(start::start_all(&host.dockerd, &to_start));
+    let mut unstarted = start::start_all(&host.dockerd, &to_start);
+    if needs_swarm && !unstarted.is_empty() {
+        // dockerd may remove a network together with skep's old attachment to it, while a container joins it.
+        std::thread::sleep(ATTACHMENT_CLEANUP);
+        unstarted = start::start_all(&host.dockerd, &to_start);
+    }
+    findings.extend(unstarted);
     if !needs_swarm {
         findings.extend(parts.swarm.after_return(host)?);
     }

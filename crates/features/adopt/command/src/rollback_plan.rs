@@ -3,35 +3,74 @@
 use std::collections::BTreeSet;
 
 use serde_json::Value;
+use skep_objects::reference::is_hex_id;
 
 use crate::containers::{anonymous_volumes_of_task, obstacles};
-use crate::error::{AdoptError, Result};
+use crate::error::Result;
 use crate::fact::{Fact, Property, Subject};
 use crate::host::{Api, Host};
 use crate::images::task_images;
-use crate::json::{name, text};
+use crate::json::{each, entries, name, service, text};
 use crate::parts::Report;
 use crate::swarm;
 
-/// Fails if something could not start again, or a task would lose its image or the node of its data.
-pub(crate) fn check_restarts(
+/// What could not start again, or would lose its image or the node of its data, each with its remedy.
+pub(crate) fn obstacles(
     host: &Host,
     skep: &Api,
     containers: &[Value],
     with_digests: &[Value],
-) -> Result<()> {
-    let mut problems = swarm::tasks_at_risk(skep, containers)?;
-    problems.extend(task_images::unavailable(host, skep, with_digests));
-    for finding in obstacles::findings(skep, containers)? {
-        problems.push(format!("{} {}", finding.what, finding.advice));
+) -> Result<Vec<String>> {
+    let mut found = task_images::unavailable(host, skep, with_digests);
+    for finding in obstacles::findings(skep, containers, false)? {
+        found.push(format!("{} {}", finding.what, finding.advice));
     }
-    if problems.is_empty() {
-        return Ok(());
+    let swarm = skep.get("/info")?["Swarm"].take();
+    if swarm["LocalNodeState"] == "inactive" {
+        return Ok(found);
     }
-    Err(AdoptError::Refused(format!(
-        "Nothing has changed, because:\n  {}\nTo roll back nevertheless, add --force",
-        problems.join("\n  ")
-    )))
+    let is_manager = swarm["ControlAvailable"] == true;
+    let session = skep.get("/swarm/session")?;
+    if is_manager {
+        found.extend(ingress_with_ipv6(skep));
+    } else if session["HasSkepLeader"] == true {
+        // It keeps tasks with their data, and attaches containers on any node.
+        return Ok(found);
+    } else {
+        found.extend(swarm::tasks_at_risk(containers));
+    }
+    if session["IsActive"] == false {
+        found.extend(containers.iter().filter_map(unattachable));
+    }
+    Ok(found)
+}
+
+/// A swarm that skep has created has one. A dockerd that leads cannot allocate it, and then publishes no port.
+fn ingress_with_ipv6(skep: &Api) -> Option<String> {
+    // Without a quorum the list is unknown, and a rollback has to work nevertheless.
+    let networks = skep.get("/networks").ok()?;
+    let ingress = each(&networks).find(|network| network["Ingress"] == true)?;
+    let has_ipv6 = each(&ingress["IPAM"]["Config"]).any(|pool| text(pool, "Subnet").contains(':'));
+    let name = name(ingress);
+    has_ipv6.then(|| {
+        format!(
+            "dockerd cannot use the IPv6 subnet of the network {name}: remove the services that publish ports, and run \
+             `docker network rm {name}` and `docker network create -d overlay --ingress {name}`"
+        )
+    })
+}
+
+/// A dockerd that leads attaches no container on a paused or drained node of its own kind.
+fn unattachable(container: &Value) -> Option<String> {
+    if container["State"]["Running"] != true || service(container).is_some() {
+        return None;
+    }
+    let mut networks = entries(&container["NetworkSettings"]["Networks"]);
+    let (network, _) = networks.find(|(_, endpoint)| !is_hex_id(text(endpoint, "NetworkID")))?;
+    Some(format!(
+        "container {} could not join {network} while this node is paused or drained: activate the node, or stop the container",
+        name(container)
+    ))
 }
 
 /// Whether dockerd can have the same fact. It fills in the settings of the containers that it creates, and containerd's store gives

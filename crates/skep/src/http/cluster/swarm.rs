@@ -45,9 +45,10 @@ pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
         ("POST", ["swarm", "update"]) => update(call).await,
         ("GET", ["swarm", "tasks"]) => super::feed::follow(&call),
         ("GET", ["swarm", "doctor"]) => doctor(&call).await,
-        ("GET", ["swarm", "leader"]) => {
-            call::ok(&serde_json::json!({"IsSkep": node.has_skep_leader()}))
-        }
+        ("GET", ["swarm", "session"]) => call::ok(&serde_json::json!({
+            "HasSkepLeader": node.has_skep_leader(),
+            "IsActive": !node.is_paused_or_drained(),
+        })),
         ("GET", ["swarm", "firewall"]) => call::ok(&node.firewall().await),
         ("POST", ["swarm", "backup"]) => backup::make(call::for_feature(call)).await,
         ("POST", ["swarm", "restore"]) => backup::restore(call::for_feature(call)).await,

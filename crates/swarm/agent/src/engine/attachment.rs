@@ -37,10 +37,13 @@ impl Controller for AttachmentController {
     }
 
     async fn start(&self) -> Result<(), TaskError> {
-        let network = self.task.networks.first().cloned();
-        let missing = || TaskError::Fatal("attachment has no network".to_owned());
         let attachments = self.host.engine.networks().attachments();
-        attachments.give(&self.task.id, network.ok_or_else(missing)?);
+        let Some(network) = self.task.networks.first() else {
+            // This node has assigned the task to itself before a dockerd had an address for it. The request is repeated.
+            attachments.withhold(&self.task.id);
+            return Err(TaskError::Fatal("attachment has no network".to_owned()));
+        };
+        attachments.give(&self.task.id, network.clone());
         Ok(())
     }
 

@@ -104,7 +104,7 @@ pub(super) fn migration_difference(name: &str, difference: &str) -> Finding {
         "migration",
         name,
         difference,
-        "this was different before `skep adopt` or its rollback. Fix it, or run `skep adopt --accept` on that host",
+        "it has changed in `skep adopt` or its rollback. Fix it, or run `skep adopt --accept` on that host",
     )
 }
 

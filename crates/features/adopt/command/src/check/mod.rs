@@ -16,7 +16,7 @@ mod tasks;
 mod wait;
 
 pub use open::open_differences;
-pub(crate) use open::{accept, keep_open, stored_differences};
+pub(crate) use open::{accept, keep_open};
 pub use record::Record;
 pub(crate) use tasks::task_of_container;
 pub(crate) use wait::{Scope, compare};

@@ -88,12 +88,6 @@ pub(crate) fn keep_open(skep: &Path, engine: &Api, differences: &[Fact]) -> Resu
     Ok(written.map_err(FileError::on("write", path))?)
 }
 
-/// The open differences, without looking whether they are gone.
-pub(crate) fn stored_differences(skep: &Path) -> Result<Vec<String>> {
-    let facts = OpenDifferences::load(skep)?.facts;
-    Ok(facts.iter().map(Fact::as_difference).collect())
-}
-
 pub(crate) fn accept(skep: &Path) -> Result<()> {
     tree::remove(&path(skep))
 }

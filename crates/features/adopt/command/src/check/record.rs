@@ -19,6 +19,10 @@ pub struct Record {
     pub(super) unstarted: BTreeSet<Subject>,
     /// The services that would run a task in a slot that has none. The others are complete, or were removed.
     pub(super) wanting_tasks: BTreeSet<String>,
+    /// By service: how many tasks run.
+    pub(super) running_tasks: BTreeMap<String, usize>,
+    /// Tasks that are pulling their image, or waiting for their first health check.
+    pub(super) starting: BTreeSet<Subject>,
     /// Where dockerd keeps the objects that it may remove when it stops, below its data root, by their subjects' text.
     pub(super) paths: BTreeMap<String, PathBuf>,
 }
@@ -49,6 +53,7 @@ impl Record {
             .filter(|fact| fact.property == Property::Runs);
         self.facts.extend(running);
         self.unstable.extend(earlier.unstable);
+        self.running_tasks.extend(earlier.running_tasks);
     }
 
     /// Leaves out what dockerd has removed since, for example for a unit that runs `docker compose down` when it stops.
@@ -95,13 +100,24 @@ impl Record {
         let should_run = !after.ended.contains(&fact.subject);
         match (&fact.subject, &fact.property) {
             (Subject::Task { service, .. }, Property::Runs) => {
-                should_run && after.wanting_tasks.contains(service)
+                // In a service that lacked tasks before, another slot may have taken this one's place.
+                let before = self.running_tasks.get(service);
+                let is_replaced = before.is_some()
+                    && after.running_tasks.get(service) >= before
+                    && !self.has_data(&fact.subject);
+                should_run && after.wanting_tasks.contains(service) && !is_replaced
             }
             (_, Property::Runs) => should_run,
             // A manager knows whether the task runs elsewhere.
             (_, Property::RunsHere) => should_run && !self.has_swarm(),
             _ => true,
         }
+    }
+
+    fn has_data(&self, task: &Subject) -> bool {
+        let facts = self.facts.range(task.with(Property::Exists)..);
+        let mut own = facts.take_while(|fact| fact.subject == *task);
+        own.any(|fact| matches!(fact.property, Property::DataOn { .. }))
     }
 
     /// Whether it has the tasks of all nodes.
@@ -239,9 +255,10 @@ mod tests {
 
         after.add(&db(), Property::Runs);
         after.add(&db(), data_on("b"));
-        assert_eq!(
-            texts(&manager(), &after),
-            ["The task db.1 runs on another node than a, which has its data"]
+        let moved = texts(&manager(), &after);
+        assert_eq!(moved.len(), 1);
+        assert!(
+            moved[0].starts_with("The task db.1 runs on another node than a, which has its data")
         );
     }
 

@@ -61,6 +61,7 @@ impl Record {
                 self.add_task(name, task, &hostnames);
             }
             let running = tasks.iter().filter(|task| is_running(task)).count();
+            self.running_tasks.insert(name.to_owned(), running);
             let replicas = mode["Replicated"]["Replicas"].as_u64();
             if replicas.is_none_or(|replicas| (running as u64) < replicas) {
                 self.wanting_tasks.insert(name.to_owned());
@@ -86,6 +87,8 @@ impl Record {
             self.ended.insert(subject);
         } else if status["State"] == "failed" && is_recent(text(status, "Timestamp")) {
             self.unstable.insert(subject);
+        } else if matches!(text(status, "State"), "preparing" | "starting") {
+            self.starting.insert(subject);
         } else if is_running(task) {
             self.add(&subject, Property::Runs);
             if has_local_data(task) {

@@ -11,6 +11,8 @@ use crate::host::Api;
 use crate::leftovers;
 
 const RETURN_TIMEOUT: Duration = Duration::from_secs(30);
+/// The same while a task is still starting.
+const START_TIMEOUT: Duration = Duration::from_secs(180);
 /// A task that fails at each start runs for a moment too.
 const MIN_TASK_UPTIME: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -63,7 +65,15 @@ pub(crate) fn compare(
         } else if back_at.get_or_insert(observed_at).elapsed() >= MIN_TASK_UPTIME || !has_tasks {
             break differences;
         }
-        if back_at.is_none() && begun.elapsed() > RETURN_TIMEOUT {
+        let is_starting = |fact: &Fact| {
+            now.starting.contains(&fact.subject) && !now.unstable.contains(&fact.subject)
+        };
+        let timeout = if differences.iter().any(is_starting) {
+            START_TIMEOUT
+        } else {
+            RETURN_TIMEOUT
+        };
+        if back_at.is_none() && begun.elapsed() > timeout {
             // The timeout may fall into the moment in which a failing task runs.
             last_missed.retain(|_, at| observed_at - *at < MIN_TASK_UPTIME);
             break last_missed.into_keys().collect();

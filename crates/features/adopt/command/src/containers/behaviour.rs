@@ -14,7 +14,11 @@ pub(super) fn findings(host: &Host) -> Result<Vec<Finding>> {
         .iter()
         .flat_map(anonymous_volumes_of_task)
         .collect();
-    found.extend(super::obstacles::findings(&host.dockerd, &containers)?);
+    found.extend(super::obstacles::findings(
+        &host.dockerd,
+        &containers,
+        true,
+    )?);
     containers.retain(|it| service(it).is_none());
     found.extend(containers.iter().flat_map(of_container));
     if containers.iter().any(|it| it["State"]["Running"] == true) {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Map, Value, json};
+use skep_objects::reference::is_hex_id;
 
 use super::new_containers::requested_settings;
 use crate::error::Result;
@@ -44,8 +45,15 @@ fn changes(there: &Value, now: &Value) -> Vec<Change> {
     let id = text(now, "Id");
     let (before, after) = (networks(there), networks(now));
     let is_kept = |name: &str| {
-        let both = (before.get(name), after.get(name));
-        matches!(both, (Some(one), Some(other)) if requested(one, id) == requested(other, id))
+        let (Some(dockers), Some(skeps)) = (before.get(name), after.get(name)) else {
+            return false;
+        };
+        let (old_addresses, old_names) = requested(dockers, id);
+        let (addresses, names) = requested(skeps, id);
+        // On a swarm's network, dockerd shows an assigned address as if the user had chosen it.
+        let network = text(skeps, "NetworkID");
+        let is_assigned = addresses.is_empty() && !network.is_empty() && !is_hex_id(network);
+        names == old_names && (addresses == old_addresses || is_assigned)
     };
     let left = before.keys().filter(|name| !is_kept(name));
     let joined = after.iter().filter(|(name, _)| !is_kept(name));
@@ -85,12 +93,14 @@ mod tests {
         let before = of(json!({
             "kept": {"Aliases": ["a", "0123456789ab"], "IPAMConfig": null, "IPAddress": "10.0.0.2"},
             "left": {},
+            "overlay": {"IPAMConfig": {"IPv4Address": "10.0.1.7"}},
             "moved": {"IPAMConfig": {"IPv4Address": "10.1.0.2"}},
         }));
         let after = of(json!({
             "kept": {"Aliases": ["a"], "IPAMConfig": {}, "IPAddress": "10.0.0.7"},
             "moved": {"IPAMConfig": {"IPv4Address": "10.1.0.3"}},
             "new": {"Aliases": ["b"]},
+            "overlay": {"NetworkID": "tykuakdn1769fl8bzy0tfvbbm"},
         }));
         let found = changes(&before, &after);
         assert_eq!(found.len(), 4, "{found:?}");

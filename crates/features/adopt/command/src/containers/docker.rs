@@ -77,6 +77,9 @@ pub(super) struct DockerEndpoint {
     /// The requested MAC address, since dockerd 25.
     #[serde(rename = "DesiredMacAddress")]
     pub desired_mac: String,
+    /// The swarm has assigned the address in `IPAMConfig`, and not the user.
+    #[serde(rename = "IPAMOperational")]
+    pub is_address_assigned: bool,
 }
 
 #[derive(Debug, Default, Deserialize)]

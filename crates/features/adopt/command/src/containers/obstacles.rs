@@ -9,7 +9,12 @@ use crate::finding::Finding;
 use crate::host::Api;
 use crate::json::{each, name, service, text};
 
-pub(crate) fn findings(engine: &Api, containers: &[Value]) -> Result<Vec<Finding>> {
+/// `checks_digests` is false for a rollback, which gives dockerd the digests of the tasks' images itself.
+pub(crate) fn findings(
+    engine: &Api,
+    containers: &[Value],
+    checks_digests: bool,
+) -> Result<Vec<Finding>> {
     let running = Vec::from_iter(
         containers
             .iter()
@@ -22,7 +27,9 @@ pub(crate) fn findings(engine: &Api, containers: &[Value]) -> Result<Vec<Finding
     {
         found.extend(missing_bind_sources(container));
         found.extend(missing_partners(container, &running));
-        found.extend(task_image(engine, container)?);
+        if checks_digests || !text(&container["Config"], "Image").contains('@') {
+            found.extend(task_image(engine, container)?);
+        }
     }
     found.dedup();
     Ok(found)

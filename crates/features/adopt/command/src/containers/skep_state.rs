@@ -1,14 +1,17 @@
 //! The containers, volumes and networks that skep has before a migration or a rollback.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use skep_engine::adopted::AdoptedContainer;
+use skep_objects::reference::is_hex_id;
 
 use super::docker::TASK;
 use crate::error::Result;
 use crate::host::Api;
-use crate::json::text;
+use crate::json::{read_optional, text};
 
 /// A snapshot of skep's objects, from its API.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -43,6 +46,26 @@ impl SkepObjects {
             volumes: list(&skep.get("/volumes")?["Volumes"]),
             networks: networks.into_iter().filter(is_own).collect(),
         })
+    }
+
+    /// Gives the containers' endpoints the addresses that the user has chosen. On a swarm's network, the API shows an assigned
+    /// address in the same place, and dockerd would take it for a static one. `root` is skep's data root.
+    pub(crate) fn forget_assigned_addresses(&mut self, root: &Path) -> Result<()> {
+        for container in &mut self.containers {
+            let folder = root.join(AdoptedContainer::folder(text(container, "Id")));
+            let Some(record) = read_optional::<Value>(&folder.join("container.json"))? else {
+                continue;
+            };
+            let endpoints = container
+                .pointer_mut("/NetworkSettings/Networks")
+                .and_then(Value::as_object_mut);
+            for (network, endpoint) in endpoints.into_iter().flatten() {
+                if !is_hex_id(text(endpoint, "NetworkID")) {
+                    endpoint["IPAMConfig"] = record["endpoints"][network]["IPAMConfig"].clone();
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Names of volumes, ids of everything else.

@@ -64,7 +64,10 @@ fn requested_settings(endpoint: Option<&DockerEndpoint>, id: &str) -> EndpointSe
     let aliases = given.aliases.iter().flatten();
     let aliases: Vec<String> = aliases.filter(|alias| *alias != short).cloned().collect();
     EndpointSettings {
-        ipam_config: given.ipam_config.clone(),
+        ipam_config: given
+            .ipam_config
+            .clone()
+            .filter(|_| !endpoint.is_address_assigned),
         links: given.links.clone(),
         aliases: (!aliases.is_empty()).then_some(aliases),
         mac_address: endpoint.desired_mac.clone(),
@@ -121,6 +124,9 @@ mod tests {
             (request.ip_address.as_str(), request.network_id.as_str()),
             ("", "n1")
         );
+        let assigned: DockerEndpoint =
+            serde_json::from_str(&text.replace("false", "true")).unwrap();
+        assert_eq!(requested_settings(Some(&assigned), id).ipam_config, None);
         assert_eq!(requested_settings(None, id), EndpointSettings::default());
     }
 }

@@ -25,6 +25,19 @@ pub(super) fn restrict(engine: &Api, id: &str, availability: &str, waits_for: &s
     })
 }
 
+/// Turns the migration's drain of the leader's node into a pause. A dockerd that is elected shuts down the completed tasks of global
+/// jobs on a drained node, and then runs them again.
+pub(super) fn pause_if_leader(engine: &Api, id: &str) -> Result<()> {
+    if engine.get(&format!("/nodes/{id}"))?["ManagerStatus"]["Leader"] != true {
+        return Ok(());
+    }
+    update(engine, id, |spec| {
+        if spec["Labels"].get(LABEL).is_some() {
+            spec["Availability"] = "pause".into();
+        }
+    })
+}
+
 /// Activates a node after its migration, and once it has its tasks, the nodes that were paused for it.
 pub(crate) fn activate(engine: &Api, id: &str) -> Result<()> {
     update(engine, id, unmark)?;

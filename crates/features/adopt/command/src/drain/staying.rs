@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use skep_objects::reference::{DEFAULT_DOMAIN, Reference};
 
-use super::availability::restrict;
+use super::availability::{pause_if_leader, restrict};
 use super::decision::{Leaving, could_lose_data};
 use super::waiting::{WAIT_TIMEOUT, wait_within};
 use crate::error::Result;
@@ -42,9 +42,15 @@ pub(crate) fn protect(
             restrict(engine, text(other, "ID"), "pause", id)?;
         }
     }
-    let Some(longest) = longest else {
-        return Ok(None);
-    };
+    let stopped = longest
+        .map(|longest| stop_tasks(engine, id, longest, report))
+        .transpose()?;
+    pause_if_leader(engine, id)?;
+    Ok(stopped)
+}
+
+/// Drains the node, and returns when that began.
+fn stop_tasks(engine: &Api, id: &str, longest: Duration, report: fn(&str)) -> Result<Instant> {
     report(&format!(
         "Stopping the host's tasks, which may take {} seconds. If this command is interrupted, the node stays drained until it is run again",
         longest.as_secs()
@@ -57,7 +63,7 @@ pub(crate) fn protect(
             .next()
             .map(|it| format!("task {} runs", text(it, "ID"))))
     })?;
-    Ok(Some(begun))
+    Ok(begun)
 }
 
 /// What the dry run says of the tasks of a node.

@@ -112,7 +112,7 @@ impl<'a> Fleet<'a> {
         let mut tasks_stopped = None;
         if !member.is_moved {
             drain.clear(&member.id, &member.name)?;
-            (self.report)(&format!("{}: moves", member.name));
+            (self.report)(&format!("{}: migrating", member.name));
             let moved = self.stop_and_migrate(member);
             if moved.is_err()
                 && let Err(error) = activate(self.engine, &member.id)

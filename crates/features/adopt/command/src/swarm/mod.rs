@@ -225,10 +225,16 @@ impl Part for Swarm {
             fs::create_dir(&returned).map_err(FileError::on("create", &returned))?;
         }
         // It replaces dockerd's old files, which lack the changes made since.
-        Ok(vec![Step::Link {
+        let mut steps = vec![Step::Link {
             from: returned,
             to: docker,
-        }])
+        }];
+        if !mark(host).exists() {
+            // skep has entered the swarm since the migration, so none of its steps takes these files away.
+            let to = host.adoption().join("swarm-returned");
+            steps.push(Step::Rename { from: skep, to });
+        }
+        Ok(steps)
     }
 
     fn after_return(&mut self, host: &Host) -> Result<Vec<Finding>> {

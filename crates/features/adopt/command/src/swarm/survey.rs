@@ -34,7 +34,10 @@ pub(super) fn survey(host: &Host) -> Result<Vec<Finding>> {
         .chain(encrypted(&networks));
     if !is_manager {
         let member = Finding::migrated("This host stays a worker of its swarm.");
-        let busy = worker::stopped_tasks(&host.dockerd.containers()?);
+        let containers = host.dockerd.containers()?;
+        let busy = worker::tasks_with_data(&containers)
+            .into_iter()
+            .chain(worker::stopped_tasks(&containers));
         return Ok([member].into_iter().chain(busy).chain(of_kernel).collect());
     }
     let mut findings = vec![Finding::migrated(
