@@ -6,17 +6,15 @@ use skep_objects::problems::list;
 use skep_objects::swarmkit::{Node, node_status::State};
 use skep_store::View;
 
-use super::claim::{Claim, has_never_run};
+use super::claim::Claim;
 use super::inventory::Inventory;
 use super::mounts::DataUse;
 use super::names::{Read, describe, hostname, is_group};
 use super::search::{new_claim, unused_copies};
 use super::slot::DataSlot;
-use super::takeover::{Takeover, ended_at};
+use super::takeover::Takeover;
 use crate::node_change::is_dockerd;
 use crate::volumes::replicated::state;
-
-const NANOS_PER_SECOND: i128 = 1_000_000_000;
 
 #[derive(Debug)]
 pub(super) enum LastCopy {
@@ -44,11 +42,10 @@ pub(super) fn find(
     let mut dockerds = Vec::new();
     let mut unasked = BTreeSet::new();
     for node in view.nodes().filter(|node| is_allowed(node)) {
-        if state(node) == State::Down {
+        if is_dockerd(node) {
+            dockerds.push(&**node);
+        } else if state(node) == State::Down {
             unasked.insert(node.id.clone());
-        } else if is_dockerd(node) {
-            unasked.insert(node.id.clone());
-            dockerds.push(node.id.as_str());
         } else if Inventory::is_due(view, node)? {
             let host = hostname(view, &node.id);
             let why = format!("waiting for {host} to report its volumes");
@@ -64,12 +61,8 @@ pub(super) fn find(
     });
     let (node, changed) = match (newest, dockerds.as_slice()) {
         (None, []) => return Ok(None),
-        (None, [only]) => ((*only).to_owned(), now),
-        (Some((node, content)), _)
-            if dockerds.is_empty() || is_after_history(view, slot, content.modified) =>
-        {
-            (node, content.modified)
-        }
+        (None, [only]) if state(only) != State::Down => (only.id.clone(), now),
+        (Some((node, content)), []) => (node, content.modified),
         _ => return Ok(Some(LastCopy::Unknown(choice(view, slot, data, &dockerds)))),
     };
     unasked.remove(&node);
@@ -82,20 +75,12 @@ pub(super) fn find(
     }))))
 }
 
-/// Whether a copy has changed since all of the slot's recorded tasks ended. Then the deleted last task has written to it.
-fn is_after_history(view: &View, slot: &DataSlot, changed: i64) -> bool {
-    let mut ended = slot
-        .tasks(view)
-        .filter(|task| task.has_stopped() && !has_never_run(task));
-    ended.all(|task| ended_at(task) < i128::from(changed) * NANOS_PER_SECOND)
-}
-
-fn choice(view: &View, slot: &DataSlot, data: &DataUse, dockerds: &[&str]) -> String {
+fn choice(view: &View, slot: &DataSlot, data: &DataUse, dockerds: &[&Node]) -> String {
     format!(
-        "the newest {} may be on a node that runs Docker: {}. Migrate those nodes, or choose one with \
+        "the newest {} may be on a node that runs Docker: {}. Migrate or remove those nodes, or choose one with \
          `skep service move --no-copy {} NODE`",
         describe(&data.source),
-        list(dockerds.iter().map(|node| hostname(view, node))),
+        list(dockerds.iter().map(|node| hostname(view, &node.id))),
         slot.name()
     )
 }

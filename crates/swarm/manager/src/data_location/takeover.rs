@@ -153,7 +153,7 @@ fn running_task<'a>(view: &'a View, slot: &'a DataSlot) -> Option<&'a Arc<Task>>
 }
 
 /// When the leader stored a task's last status, in nanoseconds since 1970.
-pub(super) fn ended_at(task: &Task) -> i128 {
+fn ended_at(task: &Task) -> i128 {
     let status = task.status.as_ref();
     let time = status.and_then(|status| status.applied_at.or(status.timestamp));
     unix_nanos(&time.unwrap_or_default())
