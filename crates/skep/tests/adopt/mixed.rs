@@ -18,6 +18,15 @@ fn manager_and_workers(workers: usize) -> SwarmHosts {
     swarm
 }
 
+fn await_waiting(swarm: &SwarmHosts, service: &str) {
+    eventually("the task says what it waits for", || {
+        let said = swarm.docker(0, &format!("service ps --no-trunc {service}"));
+        said.contains("may be on a node that runs Docker")
+            .then_some(())
+            .ok_or(said)
+    });
+}
+
 #[test]
 fn a_stopped_service_starts_on_the_copy_that_was_changed_last_or_waits_for_a_dockerd_node() {
     let mut swarm = manager_and_workers(1);
@@ -33,20 +42,62 @@ fn a_stopped_service_starts_on_the_copy_that_was_changed_last_or_waits_for_a_doc
     let plan = swarm.adopt(0);
     assert!(plan.contains("Service there has no running task"), "{plan}");
     swarm.docker(0, "service scale -d here=1 there=1 chosen=1");
-    assert_eq!(swarm.write_row("here", "new"), "on0\nnew");
-    eventually("the task says what it waits for", || {
-        let said = swarm.docker(0, "service ps --no-trunc there");
-        said.contains("may be on a node that runs Docker")
-            .then_some(())
-            .ok_or(said)
-    });
+    for service in ["here", "there"] {
+        await_waiting(&swarm, service);
+    }
     let said = swarm.skep(
         0,
         &format!("service move --no-copy chosen {}", swarm.host(1).name),
     );
     assert_eq!(swarm.write_row("chosen", "new"), "on1\nnew", "{said}");
     swarm.adopt(1);
+    assert_eq!(swarm.write_row("here", "new"), "on0\nnew");
     assert_eq!(swarm.write_row("there", "new"), "on1\nnew");
+}
+
+#[test]
+fn a_stopped_service_waits_for_a_dockerd_node_that_is_down() {
+    let mut swarm = manager_and_workers(1);
+    swarm.create_database("db");
+    for host in [0, 1] {
+        swarm.reschedule("db", host);
+        swarm.write_row("db", &format!("on{host}"));
+    }
+    swarm.scale_to_zero("db");
+    swarm.adopt(0);
+    swarm.script(1, "iptables -I OUTPUT -p tcp --dport 2377 -j DROP");
+    eventually("the dockerd node is down", || {
+        let states = swarm.docker(0, "node ls --format {{.Status}}");
+        states.contains("Down").then_some(()).ok_or(states)
+    });
+    swarm.docker(0, "service scale -d db=1");
+    await_waiting(&swarm, "db");
+}
+
+#[test]
+fn an_agent_leaves_a_dockerd_follower_once_it_reaches_a_skep_manager() {
+    let mut swarm = manager_and_workers(2);
+    swarm.adopt(0);
+    swarm.adopt(2);
+    swarm.docker(0, &format!("node promote {}", swarm.host(1).name));
+    eventually("the dockerd follows", || {
+        let states = swarm.docker(0, "node ls --format {{.ManagerStatus}}");
+        states.contains("Reachable").then_some(()).ok_or(states)
+    });
+    let await_manager = |is_skep: bool| {
+        eventually("the session is with the other manager", || {
+            let session = swarm.get(2, "/swarm/session");
+            let is_done = session["HasSkepLeader"] == is_skep;
+            is_done.then_some(()).ok_or(session.to_string())
+        });
+    };
+    let leader = swarm.docker(0, "info -f {{.Swarm.NodeAddr}}");
+    let rule = format!("OUTPUT -d {leader} -p tcp --dport 2377 -j REJECT --reject-with tcp-reset");
+    await_manager(true);
+    swarm.script(2, &format!("iptables -I {rule}"));
+    await_manager(false);
+    swarm.script(2, &format!("iptables -D {rule}"));
+    await_manager(true);
 }
 
 #[test]

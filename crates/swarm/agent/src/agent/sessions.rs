@@ -1,9 +1,10 @@
 //! Keeps a session with one of the managers, and opens another one when it ends.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use skep_async::boxed;
-use skep_objects::swarmkit::{NodeDescription, Peer, SessionMessage};
+use skep_objects::swarmkit::{NodeDescription, Peer, SessionMessage, WeightedPeer};
 use skep_rpc::{Backoff, LocalDialer, NodeIdentity, Remotes};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -24,6 +25,8 @@ use crate::worker::Worker;
 
 /// How much sooner a node tries again whose managers ran dockerd. They may come back as skep's, whose new tasks are in no gossip.
 const HASTE_IN_GOSSIP: u32 = 3;
+/// The pause before each attempt to reach a better manager than that of the session.
+const BETTER_MANAGER_PAUSE: Duration = Duration::from_secs(1);
 
 /// The last manager that the agent tried. `Local` means that the manager in this process failed.
 #[derive(Debug, PartialEq)]
@@ -124,6 +127,7 @@ impl Sessions {
             manager = addr.as_deref().unwrap_or("local"),
             "session with a manager opened"
         );
+        let better = better_managers(&first.managers, addr.as_deref());
         self.apply_message(first).await;
         let (messages, mut heard) = tokio::sync::mpsc::unbounded_channel();
         let on_message = move |message| {
@@ -160,6 +164,7 @@ impl Sessions {
             never = services => match never {},
             never = self.note_leaders_engine() => match never {},
             () = local => SessionError::DescriptionChanged,
+            () = Box::pin(self.reach_any(better)) => SessionError::DescriptionChanged,
             () = self.machine_changed() => SessionError::DescriptionChanged,
         }
     }
@@ -176,6 +181,17 @@ impl Sessions {
             id: session.id().to_owned(),
         };
         self.services.run_session(session, local)
+    }
+
+    /// Returns once one of these managers accepts a connection. Until then, the current session is better than none.
+    async fn reach_any(&self, managers: Vec<String>) {
+        for addr in managers.iter().cycle() {
+            tokio::time::sleep(BETTER_MANAGER_PAUSE).await;
+            if skep_rpc::connect(addr, &self.identity).await.is_ok() {
+                return;
+            }
+        }
+        std::future::pending().await
     }
 
     /// Only a skep leader sends endpoint tables.
@@ -300,4 +316,17 @@ impl Sessions {
             }
         });
     }
+}
+
+/// The addresses of the managers that run skep, if the session is with one that runs dockerd. A skep leader gives those a
+/// negative weight. `current` is `None` for the manager in this process.
+fn better_managers(managers: &[WeightedPeer], current: Option<&str>) -> Vec<String> {
+    let weighted = managers
+        .iter()
+        .filter_map(|manager| Some((manager.peer.as_ref()?.addr.as_str(), manager.weight)));
+    let is_with_dockerd = weighted
+        .clone()
+        .any(|(addr, weight)| Some(addr) == current && weight < 0);
+    let better = weighted.filter(|(_, weight)| is_with_dockerd && *weight > 0);
+    better.map(|(addr, _)| addr.to_owned()).collect()
 }

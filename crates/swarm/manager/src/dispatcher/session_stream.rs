@@ -11,6 +11,7 @@ use tonic::Status;
 use tracing::debug;
 
 use super::{ClusterInfo, Dispatcher, sessions::Session};
+use crate::node_change::is_dockerd;
 
 /// The stream of one session.
 struct SessionStream {
@@ -64,10 +65,15 @@ impl SessionStream {
         };
         self.last_sent = Some(agent_view(&node));
         let info = self.cluster.borrow_and_update().clone();
+        let view = self.dispatcher.store.view();
+        let mut managers = self.managers.borrow_and_update().clone();
+        if !is_dockerd(&node) {
+            discourage_dockerds(&mut managers, &view);
+        }
         Ok(SessionMessage {
             session_id: self.session.id.to_string(),
-            node: Some(with_warning(&node, &self.dispatcher.store.view())),
-            managers: self.managers.borrow_and_update().clone(),
+            node: Some(with_warning(&node, &view)),
+            managers,
             network_bootstrap_keys: info.keys.clone(),
             root_ca: info.root_ca.clone(),
         })
@@ -106,6 +112,17 @@ impl Drop for SessionStream {
             .in_scope(|| debug!(?duration, "connection of the session ended"));
         let mut sessions = self.dispatcher.sessions();
         sessions.disconnected(&self.node_id, &self.session.id, Instant::now());
+    }
+}
+
+/// Gives the managers that run dockerd a negative weight, because they forward none of skep's own calls to the leader.
+fn discourage_dockerds(managers: &mut [WeightedPeer], view: &skep_store::View) {
+    for manager in managers {
+        let peer = manager.peer.as_ref();
+        let node = peer.and_then(|peer| view.node(&peer.node_id));
+        if node.is_some_and(|node| is_dockerd(node)) {
+            manager.weight = -manager.weight;
+        }
     }
 }
 
