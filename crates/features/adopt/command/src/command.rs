@@ -154,8 +154,8 @@ fn adopt(
             println!("To be checked afterwards:\n  {summary}.");
         }
         println!(
-            "\nContainers will be down for their own stop and start, plus about 2 seconds. Docker's data is kept \
-             until\n`skep adopt --finish`. Nothing has changed yet."
+            "\nContainers will be down for their own stop and start, plus about 2 seconds and any wait for the swarm.\n\
+             Docker's data is kept until `skep adopt --finish`. Nothing has changed yet."
         );
         return Ok(());
     }

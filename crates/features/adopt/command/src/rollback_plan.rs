@@ -68,7 +68,8 @@ fn unattachable(container: &Value) -> Option<String> {
     let mut networks = entries(&container["NetworkSettings"]["Networks"]);
     let (network, _) = networks.find(|(_, endpoint)| !is_hex_id(text(endpoint, "NetworkID")))?;
     Some(format!(
-        "container {} could not join {network} while this node is paused or drained: activate the node, or stop the container",
+        "container {} could not join {network} while this node is paused or drained: stop the container, and start it once \
+         the node is active again",
         name(container)
     ))
 }
