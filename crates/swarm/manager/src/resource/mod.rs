@@ -22,6 +22,7 @@ use tonic::Status;
 
 pub use server::ResourceServer;
 
+use crate::node_change::is_dockerd;
 use crate::orchestrator::slot::is_live;
 
 /// The most containers that one node may attach.
@@ -85,7 +86,7 @@ impl From<AttachError> for Status {
     }
 }
 
-/// Creates the task that attaches a container, and returns its id. If the task exists, it gets the
+/// Creates the task that attaches a container, and returns its id. If a skep node has the task, it gets the
 /// names of this request.
 pub fn attach(
     tx: &mut Tx,
@@ -115,7 +116,10 @@ pub fn attach(
         attachment_names::container_id(&attachment.container_id) == container_id
             && config_of(task).is_some_and(|had| same(had, &config))
     });
-    if let Some((task, _)) = known.filter(|_| !container_id.is_empty()) {
+    // A dockerd waits for the task to start, so one from before its restart or a rollback is of no use to it.
+    let needs_new_task =
+        container_id.is_empty() || view.node(node).is_some_and(|it| is_dockerd(it));
+    if let Some((task, _)) = known.filter(|_| !needs_new_task) {
         let status = task
             .status
             .as_ref()

@@ -1,4 +1,4 @@
-use skep_objects::swarmkit::NetworkSpec;
+use skep_objects::swarmkit::{EngineDescription, NetworkSpec, Node, NodeDescription};
 use skep_store::Store;
 
 use super::*;
@@ -66,6 +66,25 @@ async fn the_same_request_has_the_same_answer() {
     };
     assert_ne!(ask_for(&store, "c1", addressed).await.unwrap(), first);
     store.update(|tx| detach(tx, "n1", &first)).await.unwrap();
+    assert_ne!(ask(&store, "open").await.unwrap(), first);
+}
+
+#[tokio::test]
+async fn a_dockerd_gets_a_new_task_for_each_request() {
+    let store = store().await;
+    let first = ask(&store, "open").await.unwrap();
+    let dockerd = Node {
+        id: "n1".into(),
+        description: Some(NodeDescription {
+            engine: Some(EngineDescription::default()),
+            ..NodeDescription::default()
+        }),
+        ..Node::default()
+    };
+    store
+        .update(|tx| tx.create_node(dockerd).map(drop))
+        .await
+        .unwrap();
     assert_ne!(ask(&store, "open").await.unwrap(), first);
 }
 
