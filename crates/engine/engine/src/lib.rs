@@ -42,7 +42,7 @@ pub use interface::{
     LogRecord, Logs, ManagedContainer, OverlayAttachment, Phase, Reader, RemoveOptions, StreamKind,
     SwarmInfo, WaitCondition, Writer,
 };
-pub use network::{AttachRequest, Attacher, Attachment, Attachments, host_subnets};
+pub use network::{AttachRequest, Attacher, Attachment, Attachments, PendingRequest, host_subnets};
 pub use node::processors;
 pub use plugin::{ManagedPlugins, PluginRequest};
 pub use signal::parse as signal_number;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use skep_agent::SessionState;
-use skep_engine::{AttachRequest, Attacher, Attachment, EngineError};
+use skep_engine::{AttachRequest, Attacher, Attachment, EngineError, PendingRequest};
 use skep_objects::swarmkit::node_spec::Availability;
 use skep_objects::swarmkit::update_task_status_request::TaskStatusUpdate;
 use skep_objects::swarmkit::{
@@ -79,8 +79,9 @@ impl Attacher for NodeAttacher {
     fn attach<'a>(
         &'a self,
         request: &'a AttachRequest,
+        pending: &'a PendingRequest,
     ) -> BoxFuture<'a, Result<Attachment, EngineError>> {
-        async move { self.node()?.attach(request).await }.boxed()
+        async move { self.node()?.attach(request, pending).await }.boxed()
     }
 
     fn rename<'a>(
@@ -111,14 +112,20 @@ impl SwarmNode {
         NodeAttacher(std::sync::Arc::downgrade(&self.inner))
     }
 
-    async fn attach(&self, request: &AttachRequest) -> Result<Attachment, EngineError> {
+    async fn attach(
+        &self,
+        request: &AttachRequest,
+        pending: &PendingRequest,
+    ) -> Result<Attachment, EngineError> {
         let attachments = &self.inner.config.attachments;
         let mut asked = None;
         let asking = async {
             loop {
+                pending.await_only(None);
                 let id = asked
                     .insert(self.request_attachment(request).await?)
                     .clone();
+                pending.await_only(Some(&id));
                 let given = tokio::select! {
                     given = attachments.given(&id) => given,
                     never = self.assign_to_self(&id) => match never {},

@@ -46,8 +46,12 @@ pub struct Attachment {
 
 /// Asks the swarm's managers for attachments to its networks.
 pub trait Attacher: std::fmt::Debug + Send + Sync + 'static {
-    /// Asks for an attachment.
-    fn attach<'a>(&'a self, request: &'a AttachRequest) -> BoxFuture<'a, Result<Attachment>>;
+    /// Asks for an attachment, and tells `pending` which one the managers have named.
+    fn attach<'a>(
+        &'a self,
+        request: &'a AttachRequest,
+        pending: &'a PendingRequest,
+    ) -> BoxFuture<'a, Result<Attachment>>;
     /// Updates the names of a container. The rest of the request is unchanged.
     fn rename<'a>(
         &'a self,
@@ -71,9 +75,20 @@ enum AttachmentState {
 
 #[derive(Debug, Default)]
 struct AttachmentTable {
-    /// Containers with pending requests, with the number of requests.
-    asking: BTreeMap<String, usize>,
+    /// The pending requests by container and request number, with the attachment that each waits for.
+    /// Until the managers have named one, it may be any attachment of the container.
+    pending: BTreeMap<(String, u64), Option<String>>,
+    next_request: u64,
     by_id: BTreeMap<String, AttachmentState>,
+}
+
+impl AttachmentTable {
+    fn is_awaited(&self, attachment: &str, container: &str) -> bool {
+        let requests = (container.to_owned(), 0)..=(container.to_owned(), u64::MAX);
+        self.pending
+            .range(requests)
+            .any(|(_, awaited)| awaited.as_deref().is_none_or(|id| id == attachment))
+    }
 }
 
 /// All attachments of a host. Clones are the same.
@@ -82,34 +97,42 @@ pub struct Attachments(Arc<watch::Sender<AttachmentTable>>);
 
 /// A pending request for a container. It ends when this is dropped.
 #[derive(Debug)]
-pub(crate) struct PendingRequest {
+pub struct PendingRequest {
     all: Attachments,
-    container: String,
+    key: (String, u64),
 }
 
-impl Drop for PendingRequest {
-    fn drop(&mut self) {
+impl PendingRequest {
+    /// Says which attachment the request waits for, or `None` while the managers are being asked. The
+    /// container's other unused attachments are then over, which frees their addresses for this one.
+    pub fn await_only(&self, attachment: Option<&str>) {
         self.all.0.send_modify(|table| {
-            if let Some(count) = table.asking.get_mut(&self.container) {
-                *count -= 1;
-                if *count == 0 {
-                    table.asking.remove(&self.container);
-                }
-            }
+            let attachment = attachment.map(str::to_owned);
+            table.pending.insert(self.key.clone(), attachment);
         });
     }
 }
 
+impl Drop for PendingRequest {
+    fn drop(&mut self) {
+        self.all
+            .0
+            .send_modify(|table| drop(table.pending.remove(&self.key)));
+    }
+}
+
 impl Attachments {
-    /// Registers a request. Attachments that arrive for this container meanwhile are not considered
-    /// abandoned.
+    /// Registers a request. Its attachment is not considered abandoned meanwhile.
     pub(crate) fn ask(&self, container: &str) -> PendingRequest {
+        let mut key = (container.to_owned(), 0);
         self.0.send_modify(|table| {
-            *table.asking.entry(container.to_owned()).or_default() += 1;
+            table.next_request += 1;
+            key.1 = table.next_request;
+            table.pending.insert(key.clone(), None);
         });
         PendingRequest {
             all: self.clone(),
-            container: container.to_owned(),
+            key,
         }
     }
 
@@ -174,7 +197,7 @@ impl Attachments {
             let mut table = all.0.subscribe();
             let is_over = |table: &AttachmentTable| match table.by_id.get(&attachment) {
                 Some(AttachmentState::Held) => false,
-                Some(AttachmentState::Granted(_)) => !table.asking.contains_key(&container),
+                Some(AttachmentState::Granted(_)) => !table.is_awaited(&attachment, &container),
                 Some(AttachmentState::Released) | None => true,
             };
             // This fails only if the sender is dropped, and `all` keeps it alive.
@@ -258,6 +281,20 @@ mod tests {
         assert!(all.release("t"));
         assert!(!all.release("t"), "it is given back once");
         assert!(over.now_or_never().is_some());
+    }
+
+    #[test]
+    fn an_earlier_attachment_is_over_once_the_managers_name_another() {
+        let all = Attachments::default();
+        let asking = all.ask("c");
+        all.give("earlier", network("10.0.1.3/24"));
+        all.give("new", network("10.0.1.4/24"));
+        let mut earlier = Box::pin(all.over("earlier", "c"));
+        let mut new = Box::pin(all.over("new", "c"));
+        assert!((&mut earlier).now_or_never().is_none());
+        asking.await_only(Some("new"));
+        assert!(earlier.now_or_never().is_some());
+        assert!((&mut new).now_or_never().is_none());
     }
 
     #[test]

@@ -53,7 +53,7 @@ use crate::interface::SwarmInfo;
 use address_plugin::GivenAddresses;
 use addresses::Addresses;
 pub use addresses::subnet_status;
-pub use attachments::{AttachRequest, Attacher, Attachment, Attachments};
+pub use attachments::{AttachRequest, Attacher, Attachment, Attachments, PendingRequest};
 pub(crate) use containers::ConnectedContainers;
 pub(crate) use endpoint_settings::names_of;
 use kernel::refused;

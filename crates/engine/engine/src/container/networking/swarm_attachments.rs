@@ -100,16 +100,16 @@ impl Networking {
         wanted: &EndpointSettings,
     ) -> Result<SwarmAttachment> {
         let attachments = self.networks.attachments();
-        let _asking = attachments.ask(&record.id);
+        let pending = attachments.ask(&record.id);
         let attacher = self.networks.attacher().await?;
         let mut request = self.request(record, asked, wanted);
-        let mut given = attacher.attach(&request).await;
+        let mut given = attacher.attach(&request, &pending).await;
         // A network that was re-created has another id, and its old name.
         if request.network != asked
             && matches!(&given, Err(error) if error.kind() == ErrorKind::NotFound)
         {
             asked.clone_into(&mut request.network);
-            given = attacher.attach(&request).await;
+            given = attacher.attach(&request, &pending).await;
         }
         let given = given?;
         attachments.hold(&given.id);
