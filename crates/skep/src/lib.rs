@@ -33,6 +33,8 @@ pub enum Role {
     VolumeWatchdog,
     /// `skep volume-mirror IMAGE`: the process that serves a synchronous volume. Daemons start it.
     VolumeMirror,
+    /// `skep tunnel SOCKET`: WireGuard for a kernel without it. Daemons start it.
+    Tunnel,
     /// `skep oci …`: the OCI runtime's command line.
     Oci,
     /// Being called `docker-init`: the first process of a container with `--init`.
@@ -71,6 +73,7 @@ impl Role {
             Some(skep_backup::ROLE) => Role::BackupWorker,
             Some(skep_runtime::image_disk::watchdog::ROLE) => Role::VolumeWatchdog,
             Some(skep_mirror::ROLE) => Role::VolumeMirror,
+            Some(skep_net::TUNNEL_ROLE) => Role::Tunnel,
             Some("oci") => Role::Oci,
             Some("playground") => Role::Playground,
             Some("demo-web") => Role::DemoWeb,

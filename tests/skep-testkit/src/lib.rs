@@ -1,6 +1,7 @@
 //! Test fixtures on top of `skep-lab`: images, a registry, dockerd as a peer, a load generator.
 
 mod bucket;
+mod capture;
 mod child_guard;
 pub mod conditions;
 pub mod csi;
@@ -11,6 +12,7 @@ pub mod images;
 mod load;
 pub mod own_disk;
 mod registry;
+mod router;
 mod seed;
 mod site;
 mod speed;
@@ -19,11 +21,13 @@ mod tools;
 mod wait;
 
 pub use bucket::Bucket;
+pub use capture::{Capture, Captured};
 pub use child_guard::ChildGuard;
 pub use directory::EngineDirectory;
 pub use dockerd::{DockerdHost, dockerd, newest_dockerd, start_dockerd_beside};
 pub use load::{Failure, Load};
 pub use registry::Registry;
+pub use router::{Nat, Router};
 pub use seed::seed;
 pub use site::{Site, TestCluster};
 pub use skep_lab::{

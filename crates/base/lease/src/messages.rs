@@ -116,6 +116,10 @@ pub struct ReplicaReport {
     pub snapshot_time: Option<u64>,
     /// The replica is within the maximum lag.
     pub is_fresh: bool,
+    /// The volume is synchronous, and the primary reaches this node only through a relay. It cannot be the standby then,
+    /// because each flush would cross the relay twice, and wait whenever the relay changes.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_relayed: bool,
     /// Why the last try to bring it up to date failed.
     pub failure: Option<String>,
     /// What was sent since this node began to write.

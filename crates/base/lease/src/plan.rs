@@ -239,7 +239,12 @@ impl Situation<'_> {
     /// Whether a member is worth waiting for.
     fn is_fit(&self, member: &Member) -> bool {
         let report = self.reports.get(&member.node);
+        let mut replicas = self
+            .reports
+            .values()
+            .filter_map(|report| report.replicas.get(&member.node));
         !member.is_leaving
+            && !replicas.any(|replica| replica.is_relayed)
             && report.is_none_or(|report| report.problem.is_none())
             && self.swarm.node(&member.node).is_some_and(|it| !it.is_spent)
     }

@@ -1,10 +1,10 @@
 //! WireGuard in the kernel, over generic netlink: the commands and attributes of
 //! [`linux/wireguard.h`](https://git.kernel.org/pub/scm/linux/kernel/git/torvalds/linux.git/tree/include/uapi/linux/wireguard.h).
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use super::wire::{Message, address_family};
-use super::{NetlinkError, Socket, Subsystem};
+use super::{NetlinkError, Reply, Socket, Subsystem};
 use crate::Cidr;
 
 /// The family by which families are found: `GENL_ID_CTRL`, `CTRL_CMD_GETFAMILY`.
@@ -16,14 +16,13 @@ const NAME: &str = "wireguard";
 /// `struct genlmsghdr`.
 const HEADER: usize = 4;
 const VERSION: u8 = 1;
+const GET_DEVICE: u8 = 0;
 const SET_DEVICE: u8 = 1;
 // WGDEVICE_A_*
 const IFNAME: u16 = 2;
 const PRIVATE_KEY: u16 = 3;
-const DEVICE_FLAGS: u16 = 5;
 const LISTEN_PORT: u16 = 6;
 const PEERS: u16 = 8;
-const REPLACE_PEERS: u32 = 1;
 // WGPEER_A_*
 const PUBLIC_KEY: u16 = 1;
 const PEER_FLAGS: u16 = 3;
@@ -38,17 +37,21 @@ const ADDRESS: u16 = 2;
 const MASK: u16 = 3;
 /// Peers in one message: an attribute is 64 KB at most.
 const PEERS_PER_MESSAGE: usize = 256;
-/// How often each peer gets an empty packet, which keeps NAT and stateful firewalls open for its packets.
-pub const KEEPALIVE_SECONDS: u16 = 25;
 
 /// A peer as the kernel is to have it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Peer {
     pub key: [u8; 32],
-    pub endpoint: SocketAddr,
-    /// The peer's allowed IPs: the only source addresses that it may use.
-    pub allowed: Cidr,
+    /// `None` keeps the endpoint that the kernel has.
+    pub endpoint: Option<SocketAddr>,
+    /// The peer's allowed IPs: the only source addresses that it may use, and the destinations that lead to it.
+    pub allowed: Vec<Cidr>,
+    /// How often it gets an empty packet, which keeps NAT open for its packets; 0 for never.
+    pub keepalive_seconds: u16,
 }
+
+/// The public key of a peer, and where its packets are sent.
+pub type PeerEndpoint = ([u8; 32], Option<SocketAddr>);
 
 /// The kernel's WireGuard, in the namespace it was opened in.
 #[derive(Debug)]
@@ -69,7 +72,7 @@ impl WireGuardSocket {
         Ok(family.map(|family| Self { socket, family }))
     }
 
-    /// Gives a device its key and port, and no peers.
+    /// Gives a device its key and port. Its sessions continue if these are unchanged.
     pub fn set_device(
         &mut self,
         name: &str,
@@ -77,6 +80,14 @@ impl WireGuardSocket {
         port: u16,
     ) -> Result<(), NetlinkError> {
         self.socket.request(device(self.family, name, secret, port))
+    }
+
+    /// The peers that a device has.
+    pub fn peers(&mut self, name: &str) -> Result<Vec<PeerEndpoint>, NetlinkError> {
+        let mut request = Message::new(self.family, 0).fixed(&header(GET_DEVICE));
+        request.put_str(IFNAME, name);
+        let replies = self.socket.dump(request)?;
+        Ok(replies.iter().flat_map(peers_in).collect())
     }
 
     /// Sets peers of a device, and removes those of these keys.
@@ -118,7 +129,6 @@ fn device(family: u16, name: &str, secret: &[u8; 32], port: u16) -> Message {
     let mut m = of_device(family, name);
     m.put(PRIVATE_KEY, secret);
     m.put(LISTEN_PORT, &port.to_ne_bytes());
-    m.put_u32(DEVICE_FLAGS, REPLACE_PEERS);
     m
 }
 
@@ -129,10 +139,14 @@ fn peers(family: u16, name: &str, peers: &[Peer]) -> Message {
             m.nest(0, |m| {
                 m.put(PUBLIC_KEY, &peer.key);
                 m.put_u32(PEER_FLAGS, REPLACE_ALLOWED_IPS);
-                m.put(ENDPOINT, &socket_address(peer.endpoint));
-                m.put(PERSISTENT_KEEPALIVE, &KEEPALIVE_SECONDS.to_ne_bytes());
+                if let Some(endpoint) = peer.endpoint {
+                    m.put(ENDPOINT, &socket_address(endpoint));
+                }
+                m.put(PERSISTENT_KEEPALIVE, &peer.keepalive_seconds.to_ne_bytes());
                 m.nest(ALLOWED_IPS, |m| {
-                    m.nest(0, |m| put_allowed(m, peer.allowed));
+                    for allowed in &peer.allowed {
+                        m.nest(0, |m| put_allowed(m, *allowed));
+                    }
                 });
             });
         }
@@ -178,6 +192,31 @@ fn socket_address(address: SocketAddr) -> Vec<u8> {
     out
 }
 
+fn peers_in(reply: &Reply) -> Vec<PeerEndpoint> {
+    let list = reply.attrs(HEADER).find(PEERS);
+    let peers = list.iter().flat_map(|list| list.nested());
+    let read = peers.filter_map(|peer| {
+        let key = peer.nested().find(PUBLIC_KEY)?.value.try_into().ok()?;
+        let endpoint = peer.nested().find(ENDPOINT);
+        Some((
+            key,
+            endpoint.and_then(|attr| read_socket_address(attr.value)),
+        ))
+    });
+    read.collect()
+}
+
+fn read_socket_address(bytes: &[u8]) -> Option<SocketAddr> {
+    let port = u16::from_be_bytes(bytes.get(2..4)?.try_into().ok()?);
+    let is_ipv6 = bytes.len() >= size_of::<libc::sockaddr_in6>();
+    let ip = if is_ipv6 {
+        IpAddr::from(<[u8; 16]>::try_from(bytes.get(8..24)?).ok()?)
+    } else {
+        IpAddr::from(<[u8; 4]>::try_from(bytes.get(4..8)?).ok()?)
+    };
+    Some(SocketAddr::new(ip, port))
+}
+
 #[cfg(test)]
 #[cfg(target_endian = "little")]
 mod tests {
@@ -199,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn a_device_gets_key_and_port_and_loses_its_peers() {
+    fn a_device_gets_its_key_and_port() {
         check(
             device(0x1c, "wg-a", &[0xaa; 32], 4790),
             &[
@@ -208,7 +247,6 @@ mod tests {
                 "2400 0300",
                 &"aa".repeat(32),
                 "0600 0600 b612 0000",
-                "0800 0500 01000000",
             ],
         );
     }
@@ -217,8 +255,9 @@ mod tests {
     fn a_peer_has_a_key_a_place_and_one_address() {
         let peer = Peer {
             key: [0xbb; 32],
-            endpoint: "192.0.2.2:4790".parse().unwrap(),
-            allowed: "fd53:6b70::1/128".parse().unwrap(),
+            endpoint: "192.0.2.2:4790".parse().ok(),
+            allowed: vec!["fd53:6b70::1/128".parse().unwrap()],
+            keepalive_seconds: 25,
         };
         check(
             peers(0x1c, "wg-a", &[peer]),
@@ -248,6 +287,15 @@ mod tests {
         assert_eq!(address.len(), 28);
         assert_eq!(address[..4], [10, 0, 0x12, 0xb6]);
         assert_eq!(address[8..10], [0x20, 0x01]);
+    }
+
+    #[test]
+    fn an_endpoint_is_read_as_it_is_written() {
+        for text in ["192.0.2.2:4790", "[2001:db8::2]:40000"] {
+            let address = text.parse().unwrap();
+            assert_eq!(read_socket_address(&socket_address(address)), Some(address));
+        }
+        assert_eq!(read_socket_address(&[2, 0, 1]), None);
     }
 
     #[test]

@@ -15,6 +15,8 @@ pub enum Capability {
     BoundPorts,
     /// Project files and one-shot services.
     Compose,
+    /// The tunnel of an encrypted swarm.
+    Encryption,
     /// Reports and moves of local volumes.
     LocalData,
     /// Secret variables, one-off tasks, hooks and schedules.
@@ -35,10 +37,11 @@ pub enum Capability {
     Upgrade,
 }
 
-const NAMES: [(Capability, &str); 12] = [
+const NAMES: [(Capability, &str); 13] = [
     (Capability::AddedSubnets, "added-subnets"),
     (Capability::BoundPorts, "bound-ports"),
     (Capability::Compose, "compose"),
+    (Capability::Encryption, "encryption"),
     (Capability::LocalData, "local-data"),
     (Capability::Operations, "operations"),
     (Capability::PendingLookups, "pending-lookups"),
@@ -82,6 +85,7 @@ impl Capability {
             Self::RouteProtections => labels.contains_key(DATA_PATH_LABEL) && major() >= Some(29),
             Self::BoundPorts
             | Self::Compose
+            | Self::Encryption
             | Self::LocalData
             | Self::PendingLookups
             | Self::Releases
@@ -105,6 +109,13 @@ impl swarmkit::Node {
     fn support(&self, capability: Capability) -> Option<bool> {
         let engine = self.description.as_ref()?.engine.as_ref()?;
         Some(capability.is_in(&engine.labels, &engine.engine_version))
+    }
+}
+
+impl swarmkit::NodeDescription {
+    pub fn supports(&self, capability: Capability) -> bool {
+        let engine = self.engine.as_ref();
+        engine.is_some_and(|engine| capability.is_in(&engine.labels, &engine.engine_version))
     }
 }
 

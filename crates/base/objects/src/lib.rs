@@ -36,6 +36,7 @@ mod commit;
 pub mod convert;
 pub mod copied_files;
 pub mod encoding;
+pub mod encryption;
 pub mod error_kind;
 pub mod explain;
 pub mod go_bool;

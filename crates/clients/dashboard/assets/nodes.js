@@ -14,6 +14,7 @@ import { imagesTable } from "./images.js";
 import { canReach, enginePath, isActive, isManager, ownNodeId, swarm } from "./live.js";
 import { hostCharts } from "./metrics.js";
 import { changeRole, editLabels, removeNode, setAvailability } from "./node-actions.js";
+import { pathsTab } from "./node-paths.js";
 import { nodeLoad } from "./overview.js";
 import { problemsOf } from "./problems.js";
 import { initSwarm } from "./swarm-forms.js";
@@ -144,6 +145,7 @@ export function nodeView(id, part) {
     "": () => tasksTable([...(swarm.tasksByNode.get(node.ID) ?? [])].filter(isActive), `node-${node.ID}`, false),
     containers: () => (canReach(node.ID) ? containersTable(node.ID) : unreachable()),
     images: () => (canReach(node.ID) ? imagesTable([node.ID]) : unreachable()),
+    paths: () => pathsTab(node.ID),
     host: () => hostDetails(node),
   });
   return [
@@ -181,6 +183,7 @@ export function nodeView(id, part) {
       ["", "Tasks"],
       ["containers", "Containers"],
       ["images", "Images"],
+      ["paths", "Paths"],
       ["host", "Host"],
     ]),
     (parts[part] ?? parts[""])(),

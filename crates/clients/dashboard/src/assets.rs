@@ -59,6 +59,7 @@ files!(
     "newer-image.js",
     "no-manager.js",
     "node-actions.js",
+    "node-paths.js",
     "nodes.js",
     "objects.js",
     "overview.js",

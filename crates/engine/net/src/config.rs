@@ -1,7 +1,8 @@
 //! What [`Net`](crate::Net) is opened with.
 
+use std::io;
 use std::net::IpAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// Configuration of one daemon's part of the kernel's network.
 #[derive(Clone, Debug)]
@@ -21,13 +22,31 @@ pub struct NetConfig {
     /// Whether firewall rules are written in the host's namespace, for IPv4 and for IPv6. Without them
     /// published ports are relayed, and containers reach what the rules of other programs allow.
     pub rules: [bool; 2],
+    /// The file with the tunnel's plan. It has to survive a reboot, or the node would forget that its swarm is encrypted.
+    pub tunnel_plan: PathBuf,
+    pub tunnel_launcher: TunnelLauncher,
+}
+
+/// Runs the tunnel where the kernel has no WireGuard. Both functions get the path of its control socket.
+#[derive(Clone, Copy, Debug)]
+pub struct TunnelLauncher {
+    /// Listens there, and starts what calls [`serve_tunnel`](crate::serve_tunnel).
+    pub start: fn(&Path) -> io::Result<()>,
+    /// Kills one that hangs.
+    pub kill: fn(&Path),
 }
 
 impl NetConfig {
-    /// The defaults, with the two values that have none.
+    /// The defaults, with the two values that have none. They have no tunnel process.
     pub fn new(exec_root: impl Into<PathBuf>, instance: impl Into<String>) -> Self {
+        let exec_root = exec_root.into();
         Self {
-            exec_root: exec_root.into(),
+            tunnel_plan: exec_root.join("tunnel-plan"),
+            tunnel_launcher: TunnelLauncher {
+                start: |_| Err(io::ErrorKind::Unsupported.into()),
+                kill: |_| {},
+            },
+            exec_root,
             instance: instance.into(),
             upstream_dns: Vec::new(),
             ip_forward: true,

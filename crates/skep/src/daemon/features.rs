@@ -18,6 +18,7 @@ pub const ALL: &[&dyn Feature] = &[
     &skep_local_data_leader::LocalDataFeature,
     &skep_jobs::JobsFeature,
     &skep_history::HistoryFeature,
+    &skep_encryption_leader::EncryptionFeature,
     &skep_proxy_leader::ProxyFeature,
     &skep_replication_leader::ReplicationFeature,
     &skep_releases::ReleasesFeature,
@@ -68,6 +69,8 @@ pub fn in_swarm(setup: &Setup, config: &Config) -> Features {
         setup.supervisor.clone(),
         setup.leader.clone(),
         vec![
+            // First, because the others must know whether to connect through the tunnel.
+            ("encryption", Arc::new(skep_encryption_node::start)),
             ("volume replication", Arc::new(skep_replication_node::start)),
             ("local volumes", Arc::new(skep_local_data_node::start)),
             ("reverse proxy", skep_proxy_node::service(dashboard)),

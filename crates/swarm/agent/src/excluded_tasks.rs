@@ -6,7 +6,7 @@ use skep_objects::skep_v1::{EndpointsMessage, NetworkEndpoints};
 
 #[derive(Debug, Default)]
 pub(crate) struct ExcludedTasks {
-    /// The addresses of the hosts that do not answer.
+    /// The ids of the nodes whose hosts do not answer.
     hosts: BTreeSet<String>,
     /// By network, the ids of tasks that the managers have in rotation, and this node has not.
     tasks: BTreeMap<String, BTreeSet<String>>,
@@ -65,13 +65,12 @@ impl ExcludedTasks {
             excluded.clear();
         }
         let tasks = network.set_tasks.iter();
-        let serving =
-            tasks.filter(|task| task.in_rotation && !self.hosts.contains(&task.node_addr));
+        let serving = tasks.filter(|task| task.in_rotation && !self.hosts.contains(&task.node_id));
         let served = BTreeSet::from_iter(serving.map(|task| task.service_id.clone()));
         for task in &mut network.set_tasks {
             // A partial table does not show the service's other tasks.
             let has_others = excluded.remove(&task.task_id) || served.contains(&task.service_id);
-            if task.in_rotation && has_others && self.hosts.contains(&task.node_addr) {
+            if task.in_rotation && has_others && self.hosts.contains(&task.node_id) {
                 task.in_rotation = false;
                 task.node_lost = true;
                 excluded.insert(task.task_id.clone());
@@ -93,7 +92,7 @@ mod tests {
         TaskEndpoint {
             task_id: id.to_owned(),
             service_id: id[..id.len() - 1].to_owned(),
-            node_addr: host.to_owned(),
+            node_id: host.to_owned(),
             in_rotation,
             ..TaskEndpoint::default()
         }

@@ -3,13 +3,14 @@
 //! It probes hosts, not daemons, whose containers outlive them. A host stays out of rotation until it answers, or
 //! until the leader has had the time to mark its node as down. If the leader has not, a firewall drops the probes.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
+use skep_rpc::NodeDialer;
 use tokio::sync::watch;
 use tokio::time::sleep;
 use tracing::warn;
@@ -30,11 +31,11 @@ const LEADER_GRACE: Duration = Duration::from_secs(30);
 /// For the leader's decision to arrive.
 const DECISION_MARGIN: Duration = Duration::from_secs(5);
 
-/// The addresses of the hosts that do not answer.
+/// The ids of the nodes whose hosts do not answer.
 type SilentHosts = watch::Sender<BTreeSet<String>>;
 
 /// Runs until it is dropped.
-pub(crate) async fn run(worker: Arc<Worker>, services: RunningServices) {
+pub(crate) async fn run(worker: Arc<Worker>, services: RunningServices, dialer: NodeDialer) {
     let silent = SilentHosts::default();
     let mut results = silent.subscribe();
     // A separate future, because the probes may be cancelled at any time.
@@ -44,17 +45,17 @@ pub(crate) async fn run(worker: Arc<Worker>, services: RunningServices) {
             apply(&worker, &services, hosts).await;
         }
     };
-    tokio::join!(applying, probe_after_outages(&worker, &silent));
+    tokio::join!(applying, probe_after_outages(&worker, &dialer, &silent));
 }
 
 /// The start of the daemon counts as an outage, because the leader may be as new.
-async fn probe_after_outages(worker: &Worker, silent: &SilentHosts) {
+async fn probe_after_outages(worker: &Worker, dialer: &NodeDialer, silent: &SilentHosts) {
     let shared = worker.shared();
     let mut managers = shared.drain.subscribe();
     sleep(ROUND_PAUSE).await;
     loop {
         tokio::select! {
-            () = probe_rounds(worker, silent) => {}
+            () = probe_rounds(worker, dialer, silent) => {}
             () = leader_has_decided(shared.drain.subscribe(), &shared.heartbeat_period) => {}
         }
         silent.send_if_modified(|hosts| !std::mem::take(hosts).is_empty());
@@ -86,7 +87,7 @@ async fn leader_has_decided(mut managers: watch::Receiver<State>, period: &Mutex
 }
 
 /// Returns when all hosts in the manager's tables have answered.
-async fn probe_rounds(worker: &Worker, silent: &SilentHosts) {
+async fn probe_rounds(worker: &Worker, dialer: &NodeDialer, silent: &SilentHosts) {
     let managers = worker.shared().drain.subscribe();
     let source = worker.shared().sources.subscribe();
     // With dockerd's managers, the gossip finds dead nodes.
@@ -94,12 +95,12 @@ async fn probe_rounds(worker: &Worker, silent: &SilentHosts) {
         let has_manager = !managers.borrow().is_disconnected();
         let tables = worker.executor().endpoint_tables().await;
         let tasks = tables.into_iter().flat_map(|table| table.set_tasks);
-        let mut hosts = BTreeSet::from_iter(tasks.map(|task| task.node_addr));
-        hosts.remove("");
-        let probe = |(delay, host): (Duration, String)| async move {
+        let mut hosts = BTreeMap::from_iter(tasks.map(|task| (task.node_id, task.node_addr)));
+        hosts.retain(|_, address| !address.is_empty());
+        let probe = |(delay, (node, address)): (Duration, (String, String))| async move {
             sleep(delay).await;
-            let answers = skep_rpc::host_answers(&host, PROBE_TIMEOUT).await;
-            (host, answers)
+            let answers = dialer.host_answers(&node, &address, PROBE_TIMEOUT).await;
+            (node, answers.unwrap_or(true))
         };
         let planned = schedule(hosts.len()).zip(hosts.clone());
         let mut probes = FuturesUnordered::from_iter(planned.map(probe));
@@ -115,7 +116,7 @@ async fn probe_rounds(worker: &Worker, silent: &SilentHosts) {
         // The tables may have changed too, so that a service has no other tasks any more.
         silent.send_if_modified(|silent| {
             let had_any = !silent.is_empty();
-            silent.retain(|host| hosts.contains(host));
+            silent.retain(|host| hosts.contains_key(host));
             had_any
         });
         if has_manager && silent.borrow().is_empty() {

@@ -1,14 +1,16 @@
 //! Port 7946/tcp: node services talk to each other there, and while a dockerd is in the swarm its gossip comes in too. Firewalls
-//! between the nodes of a Docker Swarm let it through.
+//! between the nodes of a Docker Swarm let it through. In an encrypted swarm it is served inside the tunnel instead.
 
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use skep_async::boxed;
+use skep_rpc::{NodeDialer, NodePaths};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -68,16 +70,54 @@ impl NodePort {
         Ok(streams)
     }
 
-    /// Listens until this is dropped. `accept` gets the TLS connections.
+    /// Listens until this is dropped, on the host or in the tunnel or on both. `accept` gets the TLS connections.
     pub(crate) async fn run<F>(
         self: Arc<Self>,
+        dialer: NodeDialer,
+        accept: impl Fn(TcpStream) -> F + Clone + Send + Sync + 'static,
+    ) where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        let on_host = async {
+            let mut paths = dialer.watch();
+            while paths.wait_for(|paths| !paths.is_tunnel_only).await.is_ok() {
+                tokio::select! {
+                    () = self.serve(None, accept.clone()) => {}
+                    () = until(&dialer, |paths| paths.is_tunnel_only) => {}
+                }
+            }
+        };
+        let in_tunnel = async {
+            loop {
+                until(&dialer, |paths| paths.tunnel.is_some()).await;
+                let Some(tunnel) = dialer.watch().borrow().tunnel.clone() else {
+                    continue;
+                };
+                let id = Some(tunnel.id());
+                tokio::select! {
+                    () = self.serve(Some(tunnel), accept.clone()) => {}
+                    () = until(&dialer, |paths| paths.tunnel.as_ref().map(Handle::id) != id) => {}
+                }
+            }
+        };
+        tokio::join!(on_host, in_tunnel);
+    }
+
+    /// Serves the port on the host, or in the namespace of this runtime.
+    async fn serve<F>(
+        self: &Arc<Self>,
+        tunnel: Option<Handle>,
         accept: impl Fn(TcpStream) -> F + Clone + Send + 'static,
     ) where
         F: Future<Output = ()> + Send + 'static,
     {
         let mut has_told = false;
         let listener = loop {
-            match bind(self.address).await {
+            let bound = match &tunnel {
+                Some(runtime) => bind_in_tunnel(runtime).await,
+                None => bind(self.address).await,
+            };
+            match bound {
                 Ok(listener) => break listener,
                 Err(error) if !has_told => {
                     has_told = true;
@@ -94,7 +134,7 @@ impl NodePort {
             tokio::select! {
                 accepted = listener.accept() => match accepted {
                     Ok((stream, _)) if connections.len() < MAX_CONNECTIONS => {
-                        connections.spawn(boxed(Arc::clone(&self).take(stream, accept.clone())));
+                        connections.spawn(boxed(Arc::clone(self).take(stream, accept.clone())));
                     }
                     Ok(_) => {}
                     Err(error) => {
@@ -124,6 +164,20 @@ impl NodePort {
             _ => {}
         }
     }
+}
+
+async fn until(dialer: &NodeDialer, condition: impl Fn(&NodePaths) -> bool) {
+    // The dialer has the sender, so this cannot fail.
+    let _ = dialer.watch().wait_for(condition).await;
+}
+
+async fn bind_in_tunnel(runtime: &Handle) -> io::Result<TcpListener> {
+    let bind = async {
+        TcpListener::bind((Ipv6Addr::UNSPECIFIED, PORT))
+            .await?
+            .into_std()
+    };
+    TcpListener::from_std(runtime.spawn(boxed(bind)).await??)
 }
 
 async fn bind(address: IpAddr) -> io::Result<TcpListener> {

@@ -14,6 +14,7 @@ pub mod dashboard_configs;
 mod data_location;
 mod defaults;
 mod dispatcher;
+mod encryption;
 mod endpoints;
 mod engines;
 mod founding;
@@ -81,7 +82,8 @@ pub mod support {
         replicated_volume::keep_grown_sizes, secret::create as create_secret,
     };
     pub use crate::control_error::ControlError;
-    pub use crate::endpoints::exposed_port;
+    pub use crate::encryption::{Encryption, EncryptionStage};
+    pub use crate::endpoints::{data_path_address, exposed_port, wireguard_key};
     pub use crate::engines::Engines;
     pub use crate::image_records::{HeldBackImages, KeptImages, hold_back_image, keep_images};
     pub use crate::leader_part::LeaderPart;

@@ -37,10 +37,7 @@ impl SwarmNode {
     }
 
     /// Asks one manager after the other, without waiting for one that is down. `None` if this node is in no swarm.
-    pub(crate) async fn ask_leader<F>(
-        &self,
-        ask: impl Fn(Channel) -> F,
-    ) -> Option<Result<Vec<u8>, Status>>
+    pub async fn ask_leader<F>(&self, ask: impl Fn(Channel) -> F) -> Option<Result<Vec<u8>, Status>>
     where
         F: Future<Output = Result<Response<Vec<u8>>, Status>>,
     {

@@ -15,6 +15,7 @@ use tokio::net::TcpStream;
 use tokio::runtime::Handle;
 use tokio_rustls::TlsStream;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
 
 use crate::identity::NodeIdentity;
 use crate::node_link::{NodeProtocol, connect_node};
@@ -31,6 +32,8 @@ pub struct BlockingLink {
     pub stop: CancellationToken,
     /// How long one read or write may take.
     pub timeout: Duration,
+    /// The task that closes an opened connection when the path to its node changes.
+    _path_watch: Option<AbortOnDropHandle<()>>,
 }
 
 impl BlockingLink {
@@ -52,6 +55,7 @@ impl BlockingLink {
             runtime,
             stop,
             timeout: Self::STALL_TIMEOUT,
+            _path_watch: None,
         }
     }
 
@@ -66,11 +70,20 @@ impl BlockingLink {
         runtime: Handle,
         stop: CancellationToken,
     ) -> io::Result<Self> {
+        let path_changed = identity.dialer().path_changed(node);
         let connect = connect_node(addr, node, protocol, identity);
-        match wait(&runtime, &stop, Self::STALL_TIMEOUT, connect) {
-            Ok(stream) => Ok(Self::new(stream, runtime, stop)),
-            Err(error) => Err(io::Error::other(format!("connect to {addr}: {error}"))),
-        }
+        let stream = wait(&runtime, &stop, Self::STALL_TIMEOUT, connect)
+            .map_err(|error| io::Error::other(format!("connect to {addr}: {error}")))?;
+        // The old path may be dead, and the connection would wait for it until its timeout.
+        let socket = socket2::SockRef::from(stream.get_ref().0).try_clone()?;
+        let path_watch = runtime.spawn(skep_async::boxed(async move {
+            path_changed.await;
+            let _ = socket.shutdown(std::net::Shutdown::Both);
+        }));
+        Ok(Self {
+            _path_watch: Some(AbortOnDropHandle::new(path_watch)),
+            ..Self::new(stream, runtime, stop)
+        })
     }
 
     /// Writes a message, and flushes it.

@@ -12,7 +12,7 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 
 /// A port that firewalls between nodes of a swarm let through, also for dockerd. It needs no listener.
-const PROBED_PORT: u16 = 7946;
+pub(crate) const PROBED_PORT: u16 = 7946;
 /// Connections tried in the given time, since packets get lost.
 const CONNECTION_TRIES: u32 = 7;
 /// A timeout that comes this much too late shows only that this process was stalled.

@@ -10,6 +10,7 @@
 //!   between tries.
 //! - `control_socket`: what a dockerd manager can be asked on its own host.
 //! - `node_link`, `blocking_link`: connections between any two nodes, for images and volumes.
+//! - `node_dialer`: whether those go through the tunnel of an encrypted swarm.
 //! - `host_probe`: whether a node's host is reachable.
 //! - `bootstrap`: the first certificate and its renewal.
 //!
@@ -28,6 +29,7 @@ mod identity;
 mod known_nodes;
 mod methods;
 mod middleware;
+mod node_dialer;
 mod node_link;
 mod peer;
 mod remotes;
@@ -56,6 +58,7 @@ pub use identity::{
     NodeKey, RootBundle, RootDigest, RootError, ServerCertificate, SigningRoot, TokenError,
 };
 pub use known_nodes::{node_of, optional_node_verifier};
+pub use node_dialer::{DialTarget, NodeDialer, NodePaths, TunnelRoute};
 pub use node_link::{NodeProtocol, NodeStream, accept_node, node_client_config};
 pub use peer::Peer;
 pub use remotes::Remotes;

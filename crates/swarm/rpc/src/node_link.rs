@@ -94,7 +94,7 @@ pub(crate) async fn connect_node(
     config.alpn_protocols = vec![protocol.alpn().to_vec()];
     let name = ServerName::try_from(node.to_owned()).map_err(io::Error::other)?;
     let connect = async {
-        let stream = TcpStream::connect(addr).await?;
+        let stream = identity.dialer().connect(node, addr).await?;
         socket::tune(&stream)?;
         let connector = TlsConnector::from(Arc::new(config));
         connector.connect(name, stream).await

@@ -17,17 +17,24 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
 const UNACKNOWLEDGED_TIMEOUT: Duration = Duration::from_secs(3);
 
 const BACKLOG: u32 = 1024;
+/// Such segments fit an MTU of 1280. A path that drops larger packets silently would make a join hang in the TLS handshake.
+const MAX_SEGMENT_BYTES: u32 = 1220;
 
 /// Binds a port. As in Docker, `0.0.0.0` stands for all addresses of both families.
 pub async fn listen(addr: SocketAddr) -> io::Result<TcpListener> {
     // A kernel without IPv6 has no such socket.
     let both = (addr.ip() == Ipv4Addr::UNSPECIFIED).then(TcpSocket::new_v6);
-    let Some(Ok(socket)) = both else {
-        return TcpListener::bind(addr).await;
+    let (socket, addr) = match both {
+        Some(Ok(socket)) => {
+            SockRef::from(&socket).set_only_v6(false)?;
+            (socket, (Ipv6Addr::UNSPECIFIED, addr.port()).into())
+        }
+        _ if addr.is_ipv4() => (TcpSocket::new_v4()?, addr),
+        _ => (TcpSocket::new_v6()?, addr),
     };
-    SockRef::from(&socket).set_only_v6(false)?;
     socket.set_reuseaddr(true)?;
-    socket.bind((Ipv6Addr::UNSPECIFIED, addr.port()).into())?;
+    SockRef::from(&socket).set_tcp_mss(MAX_SEGMENT_BYTES)?;
+    socket.bind(addr)?;
     socket.listen(BACKLOG)
 }
 

@@ -13,6 +13,8 @@ const INFO_SLAVE_DATA: u16 = 5;
 const INFO_SLAVE_KIND: u16 = 4;
 // IFLA_BRPORT_*
 const PORT_HAIRPIN: u16 = 4;
+const PORT_LEARNING: u16 = 8;
+const PORT_FLUSH: u16 = 24;
 const PORT_ISOLATED: u16 = 33;
 
 #[derive(Debug)]
@@ -84,6 +86,21 @@ impl<'a> NewLink<'a> {
 }
 
 impl RouteSocket {
+    /// Sets whether a bridge learns hardware addresses from the frames of this port. It forgets them when that ends.
+    pub fn set_port_learning(&mut self, port: u32, learns: bool) -> Result<(), NetlinkError> {
+        let mut m = Message::new(NEWLINK, 0).fixed(&info(port, 0, 0));
+        m.nest(LINKINFO, |m| {
+            m.put_str(INFO_SLAVE_KIND, "bridge");
+            m.nest(INFO_SLAVE_DATA, |m| {
+                m.put_u8(PORT_LEARNING, u8::from(learns));
+                if !learns {
+                    m.put(PORT_FLUSH, &[]);
+                }
+            });
+        });
+        self.request(m)
+    }
+
     /// Makes a link; the kernel answers `EEXIST` if the name is taken.
     pub fn create_link(&mut self, new: &NewLink<'_>) -> Result<(), NetlinkError> {
         let up = if new.up { UP } else { 0 };

@@ -19,6 +19,8 @@ const METRICS: u16 = 8;
 const TABLE: u16 = 15;
 /// `RTAX_MTU`.
 const METRIC_MTU: u16 = 2;
+/// `RTAX_ADVMSS`.
+const METRIC_ADVERTISED_MSS: u16 = 8;
 
 const TABLE_MAIN: u32 = 254;
 const PROTO_STATIC: u8 = 4;
@@ -49,6 +51,8 @@ pub struct Route {
     pub local: bool,
     /// The largest packet; 0 is the link's MTU. It is not read from the kernel.
     pub mtu: u32,
+    /// The MSS that TCP announces; 0 follows from the MTU. It is not read from the kernel.
+    pub advertised_mss: u32,
 }
 
 impl Route {
@@ -66,6 +70,7 @@ impl Route {
             local: true,
             is_gateway_on_link: false,
             mtu: 0,
+            advertised_mss: 0,
         }
     }
 
@@ -89,6 +94,7 @@ impl Route {
             local: false,
             is_gateway_on_link: false,
             mtu: 0,
+            advertised_mss: 0,
         }
     }
 
@@ -146,8 +152,11 @@ impl Route {
         if self.metric != 0 {
             m.put_u32(METRIC, self.metric);
         }
-        if self.mtu != 0 {
-            m.nest(METRICS, |m| m.put_u32(METRIC_MTU, self.mtu));
+        if self.mtu != 0 || self.advertised_mss != 0 {
+            m.nest(METRICS, |m| {
+                m.put_u32(METRIC_MTU, self.mtu);
+                m.put_u32(METRIC_ADVERTISED_MSS, self.advertised_mss);
+            });
         }
         m
     }
@@ -204,5 +213,6 @@ pub(super) fn parse(reply: &Reply) -> Option<Route> {
         local: false,
         is_gateway_on_link: false,
         mtu: 0,
+        advertised_mss: 0,
     })
 }

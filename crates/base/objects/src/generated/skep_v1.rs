@@ -137,6 +137,9 @@ pub struct EndpointsMessage {
     /// Set in the first message, and whenever it changed.
     #[prost(message, optional, tag = "5")]
     pub dockerd_nodes: ::core::option::Option<DockerdNodes>,
+    /// Set in the first message if the swarm is encrypted. A new node may get its tables before its tunnel's peers.
+    #[prost(bool, tag = "6")]
+    pub requires_tunnel: bool,
 }
 /// The nodes that run dockerd. While there are any, every node takes part in their gossip.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -720,4 +723,218 @@ pub struct UnneededResponse {
     /// Those that no service, task, hook or release names.
     #[prost(message, repeated, tag = "1")]
     pub images: ::prost::alloc::vec::Vec<UnneededImage>,
+}
+/// A node at the other end of the tunnel.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TunnelPeer {
+    #[prost(bytes = "vec", tag = "1")]
+    pub public_key: ::prost::alloc::vec::Vec<u8>,
+    /// Managers relay.
+    #[prost(bool, tag = "2")]
+    pub is_manager: bool,
+    /// The address of its data path, and then another one that it sends from, if any.
+    #[prost(string, repeated, tag = "3")]
+    pub addresses: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Where the managers' tunnels get its packets from, as ADDRESS:PORT.
+    #[prost(string, repeated, tag = "4")]
+    pub seen_endpoints: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Its advertised address, at which it serves images and volumes without the tunnel.
+    #[prost(string, tag = "5")]
+    pub node_addr: ::prost::alloc::string::String,
+    #[prost(bool, tag = "6")]
+    pub is_down: bool,
+}
+/// The settings that all nodes get.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TunnelSettings {
+    #[prost(enumeration = "TunnelMode", tag = "1")]
+    pub mode: i32,
+    /// The largest packet that fits all paths inside the tunnel.
+    #[prost(uint32, tag = "2")]
+    pub mtu: u32,
+    /// The swarm's data path port. The tunnel has the next one.
+    #[prost(uint32, tag = "3")]
+    pub data_path_port: u32,
+    /// Counts the steps of all switches. A node reports the last one that it has applied.
+    #[prost(uint64, tag = "4")]
+    pub step: u64,
+    /// The nodes are to test their paths outside the tunnel.
+    #[prost(bool, tag = "5")]
+    pub tests_plain_paths: bool,
+}
+/// All that a node needs to set up its tunnel. It keeps this on disk.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TunnelPlan {
+    #[prost(message, optional, tag = "1")]
+    pub settings: ::core::option::Option<TunnelSettings>,
+    /// All nodes by id, also this one.
+    #[prost(btree_map = "string, message", tag = "2")]
+    pub peers: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        TunnelPeer,
+    >,
+    /// The manager through which this node sends to a node, by that node's id.
+    #[prost(btree_map = "string, string", tag = "3")]
+    pub relays: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TunnelUpdate {
+    #[prost(message, optional, tag = "1")]
+    pub settings: ::core::option::Option<TunnelSettings>,
+    /// `set_peers` has all nodes.
+    #[prost(bool, tag = "2")]
+    pub complete: bool,
+    #[prost(btree_map = "string, message", tag = "3")]
+    pub set_peers: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        TunnelPeer,
+    >,
+    #[prost(string, repeated, tag = "4")]
+    pub removed_peers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// When it changes, the node tests all its paths and reports them.
+    #[prost(uint64, tag = "5")]
+    pub check: u64,
+}
+/// The path from a node to another one.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TunnelPath {
+    #[prost(enumeration = "tunnel_path::State", tag = "1")]
+    pub state: i32,
+    /// The id of the manager that relays; empty for a direct path.
+    #[prost(string, tag = "2")]
+    pub relay: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "3")]
+    pub round_trip_micros: u32,
+}
+/// Nested message and enum types in `TunnelPath`.
+pub mod tunnel_path {
+    #[derive(
+        Clone,
+        Copy,
+        Debug,
+        PartialEq,
+        Eq,
+        Hash,
+        PartialOrd,
+        Ord,
+        ::prost::Enumeration
+    )]
+    #[repr(i32)]
+    pub enum State {
+        Testing = 0,
+        Working = 1,
+        Unreachable = 2,
+    }
+    impl State {
+        /// String value of the enum field names used in the ProtoBuf definition.
+        ///
+        /// The values are not transformed in any way and thus are considered stable
+        /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+        pub fn as_str_name(&self) -> &'static str {
+            match self {
+                Self::Testing => "TESTING",
+                Self::Working => "WORKING",
+                Self::Unreachable => "UNREACHABLE",
+            }
+        }
+        /// Creates an enum from field names used in the ProtoBuf definition.
+        pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+            match value {
+                "TESTING" => Some(Self::Testing),
+                "WORKING" => Some(Self::Working),
+                "UNREACHABLE" => Some(Self::Unreachable),
+                _ => None,
+            }
+        }
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TunnelReport {
+    /// In the first message only.
+    #[prost(string, tag = "1")]
+    pub session_id: ::prost::alloc::string::String,
+    /// The last step that the node has applied, and why it cannot apply the current one.
+    #[prost(uint64, tag = "2")]
+    pub step: u64,
+    #[prost(string, tag = "3")]
+    pub error: ::prost::alloc::string::String,
+    /// The last check that it has completed.
+    #[prost(uint64, tag = "4")]
+    pub check: u64,
+    /// The address from which it reaches the managers, and its advertised one.
+    #[prost(string, tag = "5")]
+    pub source_addr: ::prost::alloc::string::String,
+    #[prost(string, tag = "6")]
+    pub node_addr: ::prost::alloc::string::String,
+    /// The smallest MTU of its direct paths; 0 while it has measured none.
+    #[prost(uint32, tag = "7")]
+    pub mtu: u32,
+    /// By the other node's id.
+    #[prost(btree_map = "string, message", tag = "8")]
+    pub paths: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        TunnelPath,
+    >,
+    /// From managers: where the packets of each node come from.
+    #[prost(btree_map = "string, string", tag = "9")]
+    pub seen_endpoints: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// Set when the node has tested its paths outside the tunnel in this step.
+    #[prost(message, optional, tag = "10")]
+    pub plain_paths: ::core::option::Option<PlainPathResults>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PlainPathResults {
+    /// The nodes whose packets to the data path port have not arrived here.
+    #[prost(string, repeated, tag = "1")]
+    pub not_heard: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The nodes whose port for images and volumes does not answer.
+    #[prost(string, repeated, tag = "2")]
+    pub not_reached: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SwitchEncryptionRequest {
+    #[prost(bool, tag = "1")]
+    pub enabled: bool,
+}
+/// How a node uses the tunnel. Nodes in neighbouring modes lose no packets between them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum TunnelMode {
+    /// Only encrypted networks use it.
+    Off = 0,
+    /// The node sends in plain text, and accepts both.
+    Accepting = 1,
+    /// The node sends through the tunnel, and accepts both.
+    Sending = 2,
+    Only = 3,
+}
+impl TunnelMode {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Off => "TUNNEL_MODE_OFF",
+            Self::Accepting => "TUNNEL_MODE_ACCEPTING",
+            Self::Sending => "TUNNEL_MODE_SENDING",
+            Self::Only => "TUNNEL_MODE_ONLY",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "TUNNEL_MODE_OFF" => Some(Self::Off),
+            "TUNNEL_MODE_ACCEPTING" => Some(Self::Accepting),
+            "TUNNEL_MODE_SENDING" => Some(Self::Sending),
+            "TUNNEL_MODE_ONLY" => Some(Self::Only),
+            _ => None,
+        }
+    }
 }

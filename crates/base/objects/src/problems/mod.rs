@@ -49,7 +49,7 @@ impl TaskCause {
 }
 
 /// The kinds of problems, named as the checks of `swarm doctor`.
-pub const CHECKS: [&str; 11] = [
+pub const CHECKS: [&str; 12] = [
     "quorum",
     "nodes",
     "reports",
@@ -61,6 +61,7 @@ pub const CHECKS: [&str; 11] = [
     "volumes",
     "upgrade",
     "backups",
+    "encryption",
 ];
 
 /// Whether a problem is shown in red, and sent as an alert.

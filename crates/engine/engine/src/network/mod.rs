@@ -142,6 +142,8 @@ impl Networks {
         net.ip_forward = config.ip_forward;
         net.forward_drop = config.forward_drop;
         net.rules = config.firewall_rules;
+        net.tunnel_plan = dir.join("tunnel-plan");
+        net.tunnel_launcher = swarm::TUNNEL_LAUNCHER;
         let net = Net::open(net).map_err(|error| refused("open the network", &error))?;
         let networks = Self(Arc::new(Inner {
             dir,

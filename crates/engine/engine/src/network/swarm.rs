@@ -4,8 +4,9 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use skep_files::ignore_not_found;
-use skep_net::{Cidr, IngressSpec, SwarmSpec};
+use skep_net::{Cidr, IngressSpec, SwarmSpec, SwarmTunnel, TUNNEL_ROLE, TunnelLauncher};
 use skep_objects::{skep_v1, swarmkit};
+use skep_runtime::helper_process;
 
 use super::Networks;
 use super::record::NetworkRecord;
@@ -13,6 +14,23 @@ use super::swarm_record::{local_part, overlay, record};
 use crate::background::blocking_in_place;
 use crate::error::{EngineError, Result};
 use crate::interface::SwarmInfo;
+
+/// Runs the tunnel in a process that outlives the daemon.
+pub(super) const TUNNEL_LAUNCHER: TunnelLauncher = TunnelLauncher {
+    start: |socket| {
+        let listener = helper_process::listen(socket)?;
+        let on_failure =
+            |status| tracing::error!(reason = %status, "the tunnel process has failed");
+        helper_process::spawn(
+            TUNNEL_ROLE,
+            socket,
+            listener,
+            std::process::Stdio::null(),
+            on_failure,
+        )
+    },
+    kill: |socket| _ = helper_process::kill(TUNNEL_ROLE, socket, socket),
+};
 
 impl Networks {
     /// Takes this host into a swarm or out of it.
@@ -306,6 +324,12 @@ impl Networks {
         let net = self.0.net.clone();
         let warnings = skep_async::spawn_blocking(move || net.warnings()).await;
         warnings.iter().flatten().map(ToString::to_string).collect()
+    }
+
+    /// The tunnel, as an encrypted swarm uses it.
+    #[must_use]
+    pub fn swarm_tunnel(&self) -> SwarmTunnel {
+        self.0.net.swarm_tunnel()
     }
 
     /// This node's WireGuard public key; empty without WireGuard.

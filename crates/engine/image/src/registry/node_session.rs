@@ -42,6 +42,8 @@ pub struct Neighbour {
     pub id: String,
     pub hostname: String,
     pub addr: SocketAddr,
+    /// The runtime whose network namespace leads to `addr`, if that is not the daemon's.
+    pub runtime: Option<tokio::runtime::Handle>,
     /// The id of the node that asks: this host's.
     pub asker: String,
     /// Presents this host's certificate, and requires the peer to be a node of the same swarm.
@@ -75,7 +77,7 @@ impl NodeSession {
     /// Does not connect yet.
     pub fn new(node: Neighbour) -> Result<Self, ImageError> {
         let tls = ClientConfig::clone(&node.tls);
-        let web = WebClient::for_node(tls, &node.id, node.addr)?;
+        let web = WebClient::for_node(tls, &node.id, node.addr, node.runtime.clone())?;
         let node = Arc::new(node);
         Ok(Self {
             node,

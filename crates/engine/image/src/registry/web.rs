@@ -9,6 +9,10 @@ use bytes::Bytes;
 use http::{HeaderMap, Method, StatusCode};
 use reqwest::{Client, RequestBuilder, Response};
 use rustls::ClientConfig;
+use tokio::runtime::Handle;
+use tokio_util::task::AbortOnDropHandle;
+use tower::BoxError;
+use tower::util::MapFutureLayer;
 
 use super::error_texts;
 use super::proxies::Proxies;
@@ -50,13 +54,22 @@ impl WebClient {
         tls: ClientConfig,
         id: &str,
         addr: SocketAddr,
+        runtime: Option<Handle>,
     ) -> Result<Self, ImageError> {
-        let client = skep_web::builder()
+        let mut client = skep_web::builder()
             .tls_backend_preconfigured(tls)
             .user_agent(USER_AGENT)
             .connect_timeout(NODE_CONNECT_TIMEOUT)
             .no_proxy()
             .resolve(id, addr);
+        if let Some(runtime) = runtime {
+            // A socket belongs to the network namespace of the thread that creates it.
+            client = client.connector_layer(MapFutureLayer::new(move |connecting| {
+                let connecting =
+                    AbortOnDropHandle::new(runtime.spawn(skep_async::boxed(connecting)));
+                async move { connecting.await.map_err(BoxError::from)? }
+            }));
+        }
         let client = client.build();
         client
             .map(Self)

@@ -77,6 +77,7 @@ fn node(
     registry.put_blob("a/web", &filled.images_blob());
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let neighbour = Neighbour {
+        runtime: None,
         id: id.to_owned(),
         hostname: format!("host-{id}"),
         asker: "asker".to_owned(),

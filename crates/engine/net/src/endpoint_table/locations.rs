@@ -66,22 +66,29 @@ impl NetworkTable {
         }
     }
 
-    /// Where these addresses are, and the other addresses of the same endpoints, on networks that are not
-    /// encrypted.
+    /// Where these addresses are, and the other addresses of the same endpoints. `outer` is as for
+    /// [`NetworkTable::peers`].
     pub fn locations(
         &self,
         own_node: &str,
         local: IsLocal<'_>,
         addresses: &BTreeSet<IpAddr>,
+        outer: impl Fn(&str, IpAddr) -> Option<IpAddr>,
     ) -> AddressLocations {
         let mut all = addresses.clone();
         let owners = addresses.iter().filter_map(|ip| self.task_at(*ip));
         all.extend(owners.flat_map(|task| parse_ips(&task.addresses)));
-        let at = |ip: IpAddr| (ip, self.location(own_node, local, ip));
+        let at = |ip: IpAddr| (ip, self.location(own_node, local, ip, &outer));
         all.into_iter().map(at).collect()
     }
 
-    fn location(&self, own_node: &str, local: IsLocal<'_>, ip: IpAddr) -> Option<(Mac, IpAddr)> {
+    fn location(
+        &self,
+        own_node: &str,
+        local: IsLocal<'_>,
+        ip: IpAddr,
+        outer: impl Fn(&str, IpAddr) -> Option<IpAddr>,
+    ) -> Option<(Mac, IpAddr)> {
         let node = self
             .node_by_address
             .get(&ip)
@@ -91,11 +98,14 @@ impl NetworkTable {
             let task = self.task_at(ip)?;
             Some((&task.node_id, &task.addresses, &task.node_addr))
         };
-        let (id, addresses, outer) = node.or_else(task)?;
+        let (id, addresses, node_addr) = node.or_else(task)?;
         let is_here = id == own_node || parse_ips(addresses).any(local);
         if is_here {
             return None;
         }
-        Some((mac_for(parse_ips(addresses))?, outer.parse().ok()?))
+        Some((
+            mac_for(parse_ips(addresses))?,
+            outer(id, node_addr.parse().ok()?)?,
+        ))
     }
 }

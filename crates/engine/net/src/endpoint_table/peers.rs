@@ -167,7 +167,7 @@ mod tests {
             let mut peers = whole(&table, &local);
             for step in &steps {
                 let changed = table.merge(&message(step));
-                let change = peers.change_at(&table.locations(OWN, &|ip| local.contains(&ip), &changed.addresses));
+                let change = peers.change_at(&table.locations(OWN, &|ip| local.contains(&ip), &changed.addresses, |_, outer| Some(outer)));
                 peers.apply(&change);
                 prop_assert_eq!(&peers, &whole(&table, &local));
             }
@@ -183,7 +183,10 @@ mod tests {
         let local = BTreeSet::new();
         let peers = whole(&table, &local);
         let changed = table.merge(&message(&(7, Some((2, 0, true)))));
-        let change = peers.change_at(&table.locations(OWN, &|_| false, &changed.addresses));
+        let change =
+            peers.change_at(
+                &table.locations(OWN, &|_| false, &changed.addresses, |_, outer| Some(outer)),
+            );
         let moved = FdbEntry {
             mac: Mac::from_ip([10, 0, 0, 7].into()),
             node: [192, 0, 2, 2].into(),

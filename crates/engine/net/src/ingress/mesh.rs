@@ -54,12 +54,17 @@ impl Ingress {
         &self.spec.node_addresses
     }
 
-    /// Takes over another specification, for which the interface is there already.
-    pub fn set_spec(&mut self, spec: &IngressSpec) {
+    pub fn spec(&self) -> &IngressSpec {
+        &self.spec
+    }
+
+    /// Takes over another specification or MTU, for which the interface is there already.
+    pub fn set_spec(&mut self, spec: &IngressSpec, mtu: u32) {
+        self.mtu = mtu;
         for table in &mut self.tables {
             let mut own = spec.node_addresses.iter();
             if let Some(own) = own.find(|own| own.is_ipv4() == table.is_v4()) {
-                table.set_address(*own);
+                table.set_interface(*own, mtu);
             }
         }
         self.spec = spec.clone();

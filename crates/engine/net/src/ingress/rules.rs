@@ -75,10 +75,11 @@ impl MeshTable {
         self.v4
     }
 
-    /// Sets the node's address. A new one takes effect with the next [`MeshTable::apply`].
-    pub fn set_address(&mut self, own: Cidr) {
-        if own != self.own {
+    /// Sets the node's address and the MTU. New ones take effect with the next [`MeshTable::apply`].
+    pub fn set_interface(&mut self, own: Cidr, mtu: u32) {
+        if own != self.own || mtu != self.mtu {
             self.own = own;
+            self.mtu = mtu;
             self.lose();
         }
     }

@@ -26,6 +26,7 @@ use crate::host_namespace::HostNamespace;
 use crate::ingress::{IngressSpec, interface_name};
 use crate::local_networks::LocalNetworks;
 use crate::overlay::SwarmSpec;
+use crate::overlay::wireguard::process::ProcessControl;
 use crate::publish::{PortMapping, PublishedPort};
 use crate::sandbox::Sandbox;
 use crate::stale_connections::delete_all;
@@ -76,7 +77,14 @@ impl Inner {
         let local = LocalNetworks::open(config, &mut host, &runtime)?;
         let tables = local.rules.table(true).name.clone();
         let forwarder = Forwarder::new(netns.clone(), config.upstream_dns.clone());
-        let swarm = SwarmNetworks::open(config, &mut host, &pins, &runtime)?;
+        let retry_needed = Arc::new(tokio::sync::Notify::new());
+        let tunnel_process = ProcessControl {
+            socket: config.exec_root.join("tunnel.sock"),
+            launcher: config.tunnel_launcher,
+            runtime: runtime.clone(),
+            on_loss: Arc::clone(&retry_needed),
+        };
+        let swarm = SwarmNetworks::open(config, &mut host, &pins, tunnel_process)?;
         let state = State {
             host,
             containers: Containers::default(),
@@ -97,7 +105,7 @@ impl Inner {
             _firewall_watch: FirewallWatch::spawn(inner.clone(), &runtime, watch, own_port, tables),
             _firewalld_watch: FirewalldWatch::spawn(inner.clone(), &runtime),
             _key_rotation: KeyRotation::spawn(inner.clone(), &runtime),
-            retry: Retry::spawn(inner.clone(), &runtime),
+            retry: Retry::spawn(inner.clone(), retry_needed, &runtime),
         }))
     }
 
@@ -247,10 +255,12 @@ impl Inner {
         if let Some(spec) = swarm {
             return self.change(|state| state.join_swarm(spec));
         }
-        if !self.state().swarm.leave() {
-            return Ok(());
+        let mut results = Vec::new();
+        if self.state().swarm.leave() {
+            results.extend([self.remove_ingress(), self.change(State::leave_overlays)]);
         }
-        NetError::collect([self.remove_ingress(), self.change(State::leave_overlays)])
+        results.push(self.change(|state| state.swarm.forget_tunnel(&mut state.host)));
+        NetError::collect(results)
     }
 
     fn container_interfaces(&self) -> Vec<String> {

@@ -5,6 +5,7 @@ mod firewalld_watch;
 mod inner;
 mod key_rotation;
 mod retry;
+mod swarm_tunnel;
 mod sweep;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,6 +17,7 @@ use skep_netlink::route::InterfaceStats;
 use skep_objects::skep_v1::{EndpointsMessage, NetworkEndpoints};
 
 use self::inner::Inner;
+pub use self::swarm_tunnel::SwarmTunnel;
 use crate::bridge::{BridgeSpec, ExistingBridge, existing_bridge};
 use crate::config::NetConfig;
 use crate::dns::DnsSpec;
@@ -303,8 +305,13 @@ impl Net {
     }
 
     /// Refuses the keys before this one: every node knows it.
-    pub fn retire_wireguard_keys(&self) {
-        self.0.state().swarm.retire_keys();
+    pub fn retire_wireguard_keys(&self) -> Result<(), NetError> {
+        self.0.state().swarm.retire_keys()
+    }
+
+    /// The tunnel, as an encrypted swarm uses it.
+    pub fn swarm_tunnel(&self) -> SwarmTunnel {
+        SwarmTunnel(Arc::clone(&self.0))
     }
 
     /// Removes what an earlier run of this daemon left and that was not ensured, attached or

@@ -21,8 +21,8 @@ pub(super) struct Retry {
 }
 
 impl Retry {
-    pub fn spawn(inner: Weak<Inner>, runtime: &Handle) -> Self {
-        let needed = Arc::new(Notify::new());
+    /// Notifying `needed` starts the retries too.
+    pub fn spawn(inner: Weak<Inner>, needed: Arc<Notify>, runtime: &Handle) -> Self {
         let task = runtime
             .spawn(boxed(run(inner, needed.clone())))
             .abort_handle();

@@ -1,7 +1,7 @@
 //! One overlay network's namespace on this node: a bridge and a VXLAN device for each VNI.
 //!
 //! The namespace keeps bridged frames away from the host's firewall and lets subnets overlap. The sockets of the
-//! VXLAN devices are in the host's namespace, those of encrypted networks in the tunnel's
+//! VXLAN devices are in the host's namespace, those of encrypted networks and swarms in the tunnel's
 //! ([`wireguard`](super::wireguard)), but for the devices that lead to dockerd nodes ([`ipsec`](super::ipsec)).
 
 use std::path::{Path, PathBuf};
@@ -22,8 +22,8 @@ pub(crate) struct OverlayNamespace {
     pin: PathBuf,
     netns: Netns,
     pub route: RouteSocket,
-    main: Segments,
-    ipsec: Segments,
+    /// By [`Way`].
+    ways: [Segments; 3],
     /// The ingress network has none, nor has any network on a kernel that cannot run one.
     pub router: Option<ServiceRouter>,
 }
@@ -60,15 +60,18 @@ impl OverlayNamespace {
             pin: pin.to_owned(),
             router,
             netns,
-            main: Segments::open(spec, Way::Main, &mut route, mtu)?,
-            ipsec: Segments::open(spec, Way::Ipsec, &mut route, mtu)?,
+            ways: [
+                Segments::open(spec, Way::Main, &mut route, mtu)?,
+                Segments::open(spec, Way::Tunnel, &mut route, mtu)?,
+                Segments::open(spec, Way::Ipsec, &mut route, mtu)?,
+            ],
             route,
         })
     }
 
     /// Removes the VXLAN devices, whose numbers others may want at once, and the namespace.
     pub fn close(mut self) -> Result<(), NetError> {
-        let disconnected = [Way::Main, Way::Ipsec].map(|way| self.cut(way));
+        let disconnected = [Way::Main, Way::Tunnel, Way::Ipsec].map(|way| self.cut(way));
         let pin = self.pin.clone();
         drop(self);
         let unpinned = Netns::unpin(&pin).map_err(NetError::from);
@@ -82,7 +85,7 @@ impl OverlayNamespace {
 
     /// Index of the bridge for an endpoint with these addresses.
     pub fn bridge_for(&self, addresses: &[Cidr]) -> Option<u32> {
-        self.main.bridge_for(addresses.iter().map(|cidr| cidr.addr))
+        self.ways[Way::Main as usize].bridge_for(addresses.iter().map(|cidr| cidr.addr))
     }
 
     /// Has the load balancer route to these subnets.
@@ -90,7 +93,7 @@ impl OverlayNamespace {
         let Some(router) = &mut self.router else {
             return Ok(());
         };
-        let routed = subnets.filter_map(|subnet| self.main.routed(subnet));
+        let routed = subnets.filter_map(|subnet| self.ways[Way::Main as usize].routed(subnet));
         router.add_subnets(&mut self.route, routed.collect())
     }
 
@@ -125,49 +128,47 @@ impl OverlayNamespace {
         tunnel: &Tunnel,
         underlay: &mut RouteSocket,
     ) -> Result<Option<Warning>, NetError> {
-        let (netns, route) = (&self.netns, &mut self.route);
-        let segments = match way {
-            Way::Main => &mut self.main,
-            Way::Ipsec => &mut self.ipsec,
-        };
-        segments.connect(network_id, tunnel, netns, route, underlay)
+        self.ways[way as usize].connect(network_id, tunnel, &self.netns, &mut self.route, underlay)
     }
 
     /// Marks the VXLAN devices as outdated after the tunnel's address changed. The next
     /// [`OverlayNamespace::connect`] creates them again.
     pub fn reconnect_later(&mut self) {
-        self.main.reconnect_later();
-        self.ipsec.reconnect_later();
+        self.ways.iter_mut().for_each(Segments::reconnect_later);
     }
 
     /// Removes the VXLAN devices: the network must not leave this host that way.
     pub fn cut(&mut self, way: Way) -> Result<(), NetError> {
-        match way {
-            Way::Main => self.main.cut(&mut self.route),
-            Way::Ipsec => self.ipsec.cut(&mut self.route),
-        }
+        self.ways[way as usize].cut(&mut self.route)
     }
 
     /// The VNIs of the main path's devices. Another daemon may have those that are missing.
     pub fn connected_vnis(&self) -> impl Iterator<Item = u32> {
-        self.main.connected_vnis()
+        self.ways[Way::Main as usize].connected_vnis()
     }
 
-    /// Whether all devices of the main path exist and their entries are known.
-    pub fn is_settled(&self) -> bool {
-        self.main.is_settled()
+    /// Whether all devices of this way exist and their entries are known.
+    pub fn is_settled(&self, way: Way) -> bool {
+        self.ways[way as usize].is_settled()
     }
 
     /// Brings neighbours and forwarding entries to these.
     pub fn set_peers(&mut self, way: Way, peers: &Peers) -> Result<(), NetError> {
-        match way {
-            Way::Main => self.main.set_peers(peers, &mut self.route),
-            Way::Ipsec => self.ipsec.set_peers(peers, &mut self.route),
-        }
+        let segments = &mut self.ways[way as usize];
+        segments.set_peers(peers, &mut self.route)?;
+        segments.set_learning(true, &mut self.route)
     }
 
-    /// The same for these addresses alone, where the devices of the main way are settled.
-    pub fn move_peers(&mut self, locations: &AddressLocations) -> Result<(), NetError> {
-        self.main.move_peers(locations, &mut self.route)
+    /// Keeps the devices of this way only to receive. The bridges first forget what is behind them, so that frames go
+    /// to the other way's devices without a gap.
+    pub fn receive_only(&mut self, way: Way) -> Result<(), NetError> {
+        let segments = &mut self.ways[way as usize];
+        segments.set_learning(false, &mut self.route)?;
+        segments.set_peers(&Peers::default(), &mut self.route)
+    }
+
+    /// Like [`OverlayNamespace::set_peers`] for these addresses alone, where the devices are settled.
+    pub fn move_peers(&mut self, way: Way, locations: &AddressLocations) -> Result<(), NetError> {
+        self.ways[way as usize].move_peers(locations, &mut self.route)
     }
 }

@@ -24,6 +24,8 @@ pub(super) struct Segment {
     vxlan: Option<u32>,
     /// What the kernel has; `None` until read.
     known: Option<Peers>,
+    /// Whether the bridge learns from the device; `None` until set.
+    learns: Option<bool>,
 }
 
 impl Segment {
@@ -44,6 +46,7 @@ impl Segment {
                 bridge: ensure_bridge(route, &bridge_name(vni), mtu)?,
                 vxlan: None,
                 known: None,
+                learns: None,
             })
         };
         subnets_by_vni.map(open).collect()
@@ -87,6 +90,7 @@ impl Segment {
             route.delete_link(&name)?;
         }
         (self.vxlan, self.known) = (None, None);
+        self.learns = Some(true);
         let vxlan = Vxlan {
             vni: self.vni,
             port: tunnel.port,
@@ -115,6 +119,15 @@ impl Segment {
         let failed = NetError::netlink(format!("remove {name}"));
         route.delete_link(&name).map_err(failed)?;
         (self.vxlan, self.known) = (None, None);
+        Ok(())
+    }
+
+    pub fn set_learning(&mut self, learns: bool, route: &mut RouteSocket) -> Result<(), NetError> {
+        if let Some(index) = self.vxlan.filter(|_| self.learns != Some(learns)) {
+            let failed = NetError::netlink(format!("set up {}", self.vxlan_name()));
+            route.set_port_learning(index, learns).map_err(failed)?;
+            self.learns = Some(learns);
+        }
         Ok(())
     }
 

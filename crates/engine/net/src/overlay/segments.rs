@@ -17,6 +17,8 @@ use crate::warning::Warning;
 pub(crate) enum Way {
     /// All nodes; on an encrypted network those that have WireGuard.
     Main,
+    /// All nodes of an encrypted swarm, on a network that is not encrypted itself.
+    Tunnel,
     /// dockerd nodes on an encrypted network.
     Ipsec,
 }
@@ -26,6 +28,7 @@ impl Way {
     fn prefix(self) -> &'static str {
         match self {
             Self::Main => "vx",
+            Self::Tunnel => "wg",
             Self::Ipsec => "esp",
         }
     }
@@ -106,6 +109,12 @@ impl Segments {
         }
         self.is_incomplete = warning.is_some();
         Ok(warning)
+    }
+
+    /// Sets whether the bridges learn which endpoints are behind the devices, and so send their frames there.
+    pub fn set_learning(&mut self, learns: bool, route: &mut RouteSocket) -> Result<(), NetError> {
+        let mut segments = self.list.iter_mut();
+        segments.try_for_each(|segment| segment.set_learning(learns, route))
     }
 
     /// Marks the VXLAN devices as outdated.

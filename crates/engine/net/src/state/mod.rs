@@ -1,12 +1,13 @@
 //! What the daemon knows of the kernel's network, in parts, and the operations that reach several of them.
 
 mod networks;
+mod tunnel;
 
 use std::collections::BTreeSet;
 use std::time::Instant;
 
 use skep_netlink::nft::{Family, Table};
-use skep_objects::skep_v1::EndpointsMessage;
+use skep_objects::skep_v1::{EndpointsMessage, TunnelPlan};
 
 use crate::containers::Containers;
 use crate::dns::{DnsSpec, DnsStarter};
@@ -200,11 +201,15 @@ impl State {
     /// Merges a message of the managers into the endpoint tables and brings the kernel and the
     /// names to them. When this returns, traffic follows the tables.
     pub fn apply_endpoints(&mut self, message: &EndpointsMessage) -> Result<(), NetError> {
+        let mut closed = Ok(());
+        if message.requires_tunnel && self.swarm.plan.is_none() {
+            closed = self.set_tunnel_plan(TunnelPlan::without_peers(), false);
+        }
         let removed = self.swarm.tables_missing_in(message);
         let networks = removed.iter().chain(&message.networks);
         let applied = NetError::collect(networks.map(|network| self.sync().apply(network)));
         self.swarm.store(message);
-        applied
+        NetError::collect([closed, applied])
     }
 
     /// Puts back what another program removed of the host's rules.

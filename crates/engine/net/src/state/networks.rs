@@ -61,6 +61,10 @@ impl State {
         if !self.swarm.join(&mut self.host, spec)? {
             return Ok(());
         }
+        // The retry repeats it. A broken tunnel must not keep the node from its managers.
+        if let Err(error) = self.sync_tunnel() {
+            tracing::warn!(%error, "setting up the tunnel between nodes failed");
+        }
         let ids: Vec<String> = self.swarm.overlays.keys().cloned().collect();
         NetError::collect(ids.iter().map(|id| self.sync().network(id)))
     }
@@ -111,13 +115,17 @@ impl State {
 
     /// Tries again what could not be set up.
     pub fn retry(&mut self) -> Result<(), NetError> {
+        let mut tunnel = Ok(());
+        if self.swarm.is_tunnel_broken() {
+            tunnel = self.sync_tunnel();
+        }
         let failed_ingress = self.swarm.failed_ingress.clone();
         let joined = failed_ingress.map_or(Ok(()), |spec| self.ensure_ingress(&spec));
         let ids: Vec<String> = self.swarm.incomplete.keys().cloned().collect();
         let connected = NetError::collect(ids.iter().map(|id| self.sync().peers(id, None)));
         let ingress = self.swarm.ingress.as_mut();
         let reserved = ingress.map_or(Ok(()), |ingress| ingress.reserve_ports(&self.host));
-        NetError::collect([joined, connected, reserved])
+        NetError::collect([tunnel, joined, connected, reserved])
     }
 
     /// Takes this node off the ingress network.

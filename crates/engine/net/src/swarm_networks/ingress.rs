@@ -25,7 +25,7 @@ impl SwarmNetworks {
         let namespace = self.open_namespace(&spec.network_id)?;
         ensure_interface(host, spec, namespace, mtu)?;
         match &mut self.ingress {
-            Some(ingress) => ingress.set_spec(spec),
+            Some(ingress) => ingress.set_spec(spec, mtu.path),
             None => self.ingress = Some(Ingress::new(&host.instance, rules, spec, mtu.path)),
         }
         Ok(())

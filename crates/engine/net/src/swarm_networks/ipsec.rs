@@ -6,13 +6,12 @@ use std::net::IpAddr;
 use skep_netlink::nft::Table;
 use skep_objects::skep_v1::NetworkEndpoints;
 
-use super::SwarmNetworks;
+use super::{SwarmNetworks, TunnelNodes};
 use crate::endpoint_table::IsLocal;
 use crate::endpoint_table::NetworkTable;
 use crate::error::NetError;
 use crate::host_namespace::HostNamespace;
 use crate::overlay::ipsec::{Ipsec, IpsecNeed};
-use crate::overlay::wireguard::TunnelNodes;
 use crate::overlay::{IpsecKey, SwarmSpec, Tunnel, Way};
 use crate::warning::Warning;
 
@@ -265,7 +264,7 @@ impl SwarmNetworks {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::overlay::wireguard::TunnelNode;
+    use crate::overlay::wireguard::WantedPeer;
     use skep_objects::skep_v1::TaskEndpoint;
 
     /// Tasks on nodes `skep…` and `docker…`; this node is `skep1`.
@@ -283,12 +282,16 @@ mod tests {
             set_tasks: nodes.iter().enumerate().map(task).collect(),
             ..NetworkEndpoints::default()
         });
-        let node = TunnelNode {
-            public_key: [0; 32],
-            address: [0; 16].into(),
-            data_path_addr: [192, 0, 2, 1].into(),
+        let node = WantedPeer {
+            key: [0; 32],
+            advertised: ([192, 0, 2, 1], 4790).into(),
+            allowed: Vec::new(),
+            keepalive_seconds: 0,
         };
-        let known = with_key.iter().map(|id| ((*id).to_owned(), node)).collect();
+        let known = with_key
+            .iter()
+            .map(|id| ((*id).to_owned(), node.clone()))
+            .collect();
         let found = over_ipsec(&table, "skep1", &known);
         assert_eq!(found.keys().collect::<Vec<_>>(), expect, "{nodes:?}");
     }

@@ -7,14 +7,15 @@ mod ipsec;
 mod namespaces;
 mod peers;
 mod services;
+pub(crate) mod tunnel_plan;
 mod wireguard;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
-use skep_objects::skep_v1::{EndpointsMessage, NetworkEndpoints};
-use tokio::runtime::Handle;
+use skep_objects::encryption::VXLAN_OVERHEAD;
+use skep_objects::skep_v1::{EndpointsMessage, NetworkEndpoints, TunnelMode, TunnelPlan};
 
 use self::ipsec::KernelIpsec;
 use crate::config::NetConfig;
@@ -22,12 +23,16 @@ use crate::endpoint_table::{NetworkTable, TableChange};
 use crate::error::NetError;
 use crate::host_namespace::HostNamespace;
 use crate::ingress::{Ingress, IngressSpec};
-use crate::overlay::wireguard::{NodeKey, WireGuard, tunnel};
+use crate::overlay::wireguard::process::ProcessControl;
+use crate::overlay::wireguard::{NodeKey, WantedPeer, WireGuard, tunnel};
 use crate::overlay::{
     ETHERNET_MTU, InheritedFilter, IpsecKey, Journal, MIN_IPV6_MTU, Mtu, Overlay, SwarmSpec,
     Tunnel, VxlanFilter, find_data_path, raise_neighbour_limits,
 };
 use crate::warning::Warning;
+
+/// The other nodes on encrypted networks, by their ids.
+type TunnelNodes = BTreeMap<String, WantedPeer>;
 
 #[derive(Debug)]
 pub(crate) struct SwarmNetworks {
@@ -59,6 +64,10 @@ pub(crate) struct SwarmNetworks {
     /// Addresses of nodes that came or went since the filter was synced.
     changed_sources: BTreeSet<IpAddr>,
     wireguard: Option<WireGuard>,
+    tunnel_process: ProcessControl,
+    /// Whether and how the swarm is encrypted; `None` until the managers have said so.
+    pub plan: Option<TunnelPlan>,
+    pub plan_path: PathBuf,
     ipsec: KernelIpsec,
     ipsec_keys: BTreeSet<IpsecKey>,
     /// Whether what an earlier run of the daemon left is removed: until then there may be networks that are not known.
@@ -67,7 +76,6 @@ pub(crate) struct SwarmNetworks {
     key_path: PathBuf,
     /// The folder where namespaces are pinned.
     pins: PathBuf,
-    runtime: Handle,
 }
 
 impl SwarmNetworks {
@@ -76,7 +84,7 @@ impl SwarmNetworks {
         config: &NetConfig,
         host: &mut HostNamespace,
         pins: &Path,
-        runtime: &Handle,
+        tunnel_process: ProcessControl,
     ) -> Result<SwarmNetworks, NetError> {
         let (journal, messages) = Journal::open(&config.exec_root);
         let failed = NetError::netlink("read the filter of VXLAN packets");
@@ -99,13 +107,15 @@ impl SwarmNetworks {
             routers: BTreeSet::new(),
             changed_sources: BTreeSet::new(),
             wireguard: None,
+            tunnel_process,
+            plan: tunnel_plan::load(&config.tunnel_plan),
+            plan_path: config.tunnel_plan.clone(),
             ipsec: KernelIpsec::default(),
             ipsec_keys: BTreeSet::new(),
             is_swept: false,
             node_key: NodeKey::load_or_create(&key_path)?,
             key_path,
             pins: pins.to_owned(),
-            runtime: runtime.clone(),
         })
     }
 
@@ -129,6 +139,10 @@ impl SwarmNetworks {
             namespace.reconnect_later();
         }
         Ok(true)
+    }
+
+    pub fn has_joined(&self) -> bool {
+        self.spec.is_some()
     }
 
     /// Forgets this node's place in the swarm. Returns whether it had one.
@@ -168,10 +182,18 @@ impl SwarmNetworks {
     }
 
     pub fn mtu_of(&self, network_id: &str) -> Result<Mtu, NetError> {
+        let path = self.tunnel_over(network_id, self.underlay_mtu)?.mtu;
         Ok(Mtu {
             link: self.tunnel_of(network_id)?.mtu,
-            path: self.tunnel_over(network_id, self.underlay_mtu)?.mtu,
+            path: self.swarm_mtu().map_or(path, |limit| path.min(limit)),
         })
+    }
+
+    /// The largest packet of a container that fits all paths, while this node sends through the tunnel.
+    pub fn swarm_mtu(&self) -> Option<u32> {
+        let settings = self.plan.as_ref()?.settings?;
+        let sends = settings.mode() >= TunnelMode::Sending;
+        sends.then(|| settings.mtu.saturating_sub(VXLAN_OVERHEAD))
     }
 
     /// `default_mtu` is that of the underlay, unless the network's options say otherwise.
@@ -278,6 +300,7 @@ impl SwarmNetworks {
     pub fn needs_retry(&self) -> bool {
         !self.incomplete.is_empty()
             || self.failed_ingress.is_some()
+            || self.is_tunnel_broken()
             || self.warnings().next().is_some()
     }
 

@@ -94,7 +94,6 @@ impl SwarmNetworks {
         spec: &EndpointSpec,
     ) -> Result<AttachedEndpoint, NetError> {
         let mtu = self.mtu_of(&spec.network_id)?;
-        let is_ingress = self.is_ingress(&spec.network_id);
         let namespace = self.open_namespace(&spec.network_id)?;
         let bridge = namespace.bridge_for(&spec.addresses);
         let mut outer = OuterEnd {
@@ -106,7 +105,21 @@ impl SwarmNetworks {
         let attached = attach(&host.instance, spec, sandbox, &mut outer)?;
         let endpoint = &attached.endpoint;
         namespace.add_local(&endpoint.peer_ifname, endpoint.mac)?;
-        for address in spec.addresses.iter().filter(|_| mtu.is_reduced()) {
+        self.set_routes(sandbox, &attached, mtu.is_reduced())?;
+        Ok(attached)
+    }
+
+    /// Sets an endpoint's routes with the MTU of the data path. Those to its own subnets are the kernel's, unless
+    /// `replaces_own` is set.
+    pub fn set_routes(
+        &self,
+        sandbox: &mut Sandbox,
+        attached: &AttachedEndpoint,
+        replaces_own: bool,
+    ) -> Result<(), NetError> {
+        let spec = &attached.spec;
+        let mtu = self.mtu_of(&spec.network_id)?;
+        for address in spec.addresses.iter().filter(|_| replaces_own) {
             let limited = sandbox
                 .route
                 .set_route(&mtu.route_to(*address, attached.index));
@@ -114,8 +127,8 @@ impl SwarmNetworks {
                 "set the MTU of the route to {address}"
             )))?;
         }
-        if is_ingress {
-            let interface = (endpoint.ifname.as_str(), attached.index);
+        if self.is_ingress(&spec.network_id) {
+            let interface = (attached.endpoint.ifname.as_str(), attached.index);
             prepare_task(
                 &sandbox.netns,
                 &mut sandbox.route,
@@ -124,8 +137,7 @@ impl SwarmNetworks {
                 mtu,
             )?;
         }
-        self.route_other_subnets(sandbox, &attached)?;
-        Ok(attached)
+        self.route_other_subnets(sandbox, attached)
     }
 
     /// The IPv4 subnets on the network's first link. There are several if the network has grown.
@@ -191,6 +203,6 @@ impl SwarmNetworks {
         let overlays = self.overlays.iter();
         let open = overlays.filter(|(_, overlay)| overlay.namespace.is_some());
         let mut pins = open.map(|(id, _)| OverlayNamespace::pin_name(id));
-        (name == TUNNEL_PIN && self.wireguard.is_some()) || pins.any(|pin| pin == name)
+        (name == TUNNEL_PIN && self.needs_tunnel()) || pins.any(|pin| pin == name)
     }
 }

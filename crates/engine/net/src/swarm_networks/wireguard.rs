@@ -1,75 +1,156 @@
-//! Opens and closes the tunnel of encrypted networks, and replaces this node's key.
+//! Opens and closes the tunnel, and replaces this node's key.
 
-use skep_objects::skep_v1::TaskEndpoint;
+use std::net::SocketAddr;
 
-use super::SwarmNetworks;
+use skep_netlink::Cidr;
+use skep_objects::skep_v1::{TaskEndpoint, TunnelMode, TunnelPlan};
+
 use super::ipsec::over_ipsec;
+use super::{SwarmNetworks, TunnelNodes, tunnel_plan};
 use crate::endpoint_table::NetworkTable;
 use crate::error::NetError;
 use crate::host_namespace::HostNamespace;
 use crate::overlay::SwarmSpec;
 use crate::overlay::wireguard::{
-    self, NodeKey, TUNNEL_PIN, TunnelNode, TunnelNodes, WireGuard, address_of,
+    self, NodeKey, TUNNEL_PIN, TunnelSetup, WantedPeer, WireGuard, tunnel_address, wireguard_port,
 };
 use crate::warning::Warning;
 
+/// Without an encrypted swarm nobody knows which nodes are behind NAT, so all peers get keepalives.
+const KEEPALIVE_SECONDS: u16 = 25;
+
 impl SwarmNetworks {
-    /// Opens the tunnel if need be and connects it to the other nodes; returns these.
-    pub(super) fn sync_wireguard(
-        &mut self,
-        host: &mut HostNamespace,
-        swarm: &SwarmSpec,
-    ) -> Result<TunnelNodes, NetError> {
-        let nodes = self.tunnel_nodes(&swarm.node_id);
-        let open = self.wireguard.take().filter(|it| it.serves(swarm));
-        let wireguard = match open {
+    pub fn tunnel_mode(&self) -> TunnelMode {
+        self.plan.as_ref().map_or(TunnelMode::Off, TunnelPlan::mode)
+    }
+
+    /// The plan, while the swarm is encrypted or switches.
+    fn active_plan(&self) -> Option<&TunnelPlan> {
+        self.plan
+            .as_ref()
+            .filter(|plan| plan.mode() != TunnelMode::Off)
+    }
+
+    /// This node's place in the swarm, as the tunnel uses it. A starting daemon knows the swarm's port only from the plan.
+    pub(super) fn tunnel_place(&self) -> Result<SwarmSpec, NetError> {
+        let mut swarm = self.spec.clone().ok_or(NetError::NoSwarm)?;
+        let settings = self.active_plan().and_then(|plan| plan.settings);
+        if let Some(port @ 1..) =
+            settings.and_then(|settings| u16::try_from(settings.data_path_port).ok())
+        {
+            swarm.data_path_port = port;
+        }
+        Ok(swarm)
+    }
+
+    /// Opens the tunnel if need be. Its peers are all nodes of an encrypted swarm, or else those in the endpoint tables.
+    pub fn sync_wireguard(&mut self, host: &mut HostNamespace) -> Result<(), NetError> {
+        let swarm = self.tunnel_place()?;
+        let setup = match self.active_plan() {
+            Some(plan) => tunnel_plan::setup(plan, &swarm.node_id, wireguard_port(&swarm)),
+            None => {
+                let nodes = self.tunnel_nodes(&swarm.node_id).into_iter();
+                TunnelSetup {
+                    peers: nodes
+                        .map(|(id, peer)| (tunnel_address(&id, None), peer))
+                        .collect(),
+                    ..TunnelSetup::default()
+                }
+            }
+        };
+        let open = self.wireguard.take();
+        if open.as_ref().is_some_and(WireGuard::is_lost) {
+            tracing::warn!("the tunnel process has ended or does not respond; replacing it");
+        }
+        let wireguard = match open.filter(|open| open.serves(&swarm)) {
             Some(wireguard) => wireguard,
             None => {
                 let pin = self.pins.join(TUNNEL_PIN);
-                WireGuard::open(host, &self.runtime, &self.node_key, swarm, pin)?
+                WireGuard::open(host, &self.tunnel_process, &self.node_key, &swarm, pin)?
             }
         };
-        self.wireguard.insert(wireguard).set_peers(&nodes)?;
-        Ok(nodes)
+        self.wireguard.insert(wireguard).configure(setup)
     }
 
-    /// Closes the tunnel when no encrypted network is in the kernel.
-    pub(super) fn close_wireguard_if_unused(
+    /// The same for a change of a network's table, on which the peers of an encrypted swarm do not depend.
+    pub(super) fn sync_wireguard_for_table(
         &mut self,
         host: &mut HostNamespace,
     ) -> Result<(), NetError> {
+        if self.active_plan().is_some() && !self.is_tunnel_broken() {
+            return Ok(());
+        }
+        self.sync_wireguard(host)
+    }
+
+    /// Whether the swarm or a network in the kernel is encrypted.
+    pub fn needs_tunnel(&self) -> bool {
         let mut overlays = self.overlays.values();
-        if overlays.any(|overlay| overlay.spec.encrypted && overlay.namespace.is_some()) {
+        self.active_plan().is_some()
+            || overlays.any(|overlay| overlay.spec.encrypted && overlay.namespace.is_some())
+    }
+
+    /// Whether the tunnel is needed, and could not be set up or has lost its process.
+    pub fn is_tunnel_broken(&self) -> bool {
+        match &self.wireguard {
+            Some(wireguard) => wireguard.is_lost() || !wireguard.is_configured(),
+            None => self.spec.is_some() && self.active_plan().is_some(),
+        }
+    }
+
+    pub fn wireguard(&mut self) -> Result<&mut WireGuard, NetError> {
+        self.wireguard.as_mut().ok_or(NetError::NoSwarm)
+    }
+
+    pub fn close_wireguard_if_unused(&mut self, host: &mut HostNamespace) -> Result<(), NetError> {
+        if self.needs_tunnel() {
             return Ok(());
         }
         match self.wireguard.take() {
             Some(wireguard) => {
-                wireguard.close()?;
+                wireguard.close(&self.tunnel_process)?;
                 wireguard::remove_old_rules(&host.instance, &mut host.nft)
             }
             None => Ok(()),
         }
     }
 
-    /// Removes what earlier runs left of tunnels, unless there is one.
+    /// Removes what earlier runs left of a tunnel that is not needed.
     pub fn sweep_wireguard(&self, host: &mut HostNamespace) -> Result<(), NetError> {
-        match self.wireguard {
-            Some(_) => Ok(()),
-            None => wireguard::sweep(host),
+        if self.needs_tunnel() {
+            return Ok(());
         }
+        self.tunnel_process.stop();
+        wireguard::sweep(host)
     }
 
-    /// Every other node whose key is known.
+    /// Forgets the plan, and removes the tunnel, also one that this daemon has not taken over.
+    pub fn forget_tunnel(&mut self, host: &mut HostNamespace) -> Result<(), NetError> {
+        self.plan = None;
+        let removed = skep_files::ignore_not_found(std::fs::remove_file(&self.plan_path));
+        NetError::collect([
+            removed.map_err(|error| {
+                skep_files::FileError::on("remove", &self.plan_path)(error).into()
+            }),
+            self.close_wireguard_if_unused(host),
+            self.sweep_wireguard(host),
+            skep_netlink::Netns::unpin(&self.pins.join(TUNNEL_PIN)).map_err(NetError::from),
+        ])
+    }
+
+    /// Every other node in the endpoint tables whose key is known.
     pub(super) fn tunnel_nodes(&self, own_id: &str) -> TunnelNodes {
+        let port = self.spec.as_ref().map_or(0, wireguard_port);
         let nodes = self.tables.values().flat_map(NetworkTable::nodes);
         let others = nodes.filter(|node| node.node_id != own_id);
         let known = others.filter_map(|node| {
-            let tunnel_node = TunnelNode {
-                public_key: node.wireguard_public_key.as_slice().try_into().ok()?,
-                address: address_of(&node.node_id),
-                data_path_addr: node.node_addr.parse().ok()?,
+            let peer = WantedPeer {
+                key: node.wireguard_public_key.as_slice().try_into().ok()?,
+                advertised: SocketAddr::new(node.node_addr.parse().ok()?, port),
+                allowed: vec![Cidr::host(tunnel_address(&node.node_id, None).into())],
+                keepalive_seconds: KEEPALIVE_SECONDS,
             };
-            Some((node.node_id.clone(), tunnel_node))
+            Some((node.node_id.clone(), peer))
         });
         known.collect()
     }
@@ -82,27 +163,27 @@ impl SwarmNetworks {
     /// Replaces this node's key if an open tunnel can have two. Nodes that do not know the new one yet keep
     /// using the old until it is retired.
     pub fn rotate_key(&mut self) -> Result<(), NetError> {
-        let wireguard = self.wireguard.as_ref();
-        if let Some(wireguard) = wireguard.filter(|it| it.can_rotate_key()) {
+        if let Some(process) = self.wireguard.as_ref().and_then(WireGuard::process) {
             self.node_key = NodeKey::create(&self.key_path)?;
-            wireguard.add_key(self.node_key.clone());
+            process.add_key(&self.node_key)?;
         }
         Ok(())
     }
 
     /// Refuses this node's keys before the current one.
-    pub fn retire_keys(&self) {
-        if let Some(wireguard) = &self.wireguard {
-            wireguard.retire_keys();
-        }
+    pub fn retire_keys(&self) -> Result<(), NetError> {
+        let process = self.wireguard.as_ref().and_then(WireGuard::process);
+        process.map_or(Ok(()), |process| process.retire_keys())
     }
 
-    /// Replaces an old key, and retires replaced keys: all nodes had time to learn the new one.
+    /// Replaces an old key, and retires replaced keys: all nodes had time to learn the new one. A node of an encrypted swarm
+    /// keeps its key, because without a quorum the others could not learn a new one.
     pub fn maintain_key(&mut self) {
-        self.retire_keys();
-        if self.node_key.is_old()
-            && let Err(error) = self.rotate_key()
-        {
+        let mut maintained = self.retire_keys();
+        if self.node_key.is_old() && self.active_plan().is_none() {
+            maintained = self.rotate_key();
+        }
+        if let Err(error) = maintained {
             tracing::warn!(%error, "replacing this node's key for encrypted networks failed: the old one stays in use");
         }
     }

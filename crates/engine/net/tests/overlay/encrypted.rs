@@ -87,31 +87,22 @@ fn a_node_behind_nat_is_reached_without_forwarded_ports() {
 }
 
 #[test]
-fn a_restarted_node_is_reached_before_the_other_s_session_times_out() {
+fn the_tunnel_serves_while_the_daemon_restarts() {
     on_host(|dir| {
         let (mut swarm, [a, b]) = encrypted(dir);
         swarm.node_keys("n1");
         swarm.apply();
         let _udp = Server::udp(&b, "0.0.0.0:80", "b");
         assert_eq!(ask_udp(&a, "10.0.1.4:80"), "b 10.0.1.3");
-        // The old tunnel must give up its port first.
         swarm.nodes[1].net = open_in(&Namespace::new(), dir, "none");
-        let host = &swarm.nodes[1].host;
-        let is_free = || host.run(|| UdpSocket::bind("0.0.0.0:4790").is_ok());
-        assert!(crate::support::soon(&true, is_free));
+        assert_eq!(ask_udp(&a, "10.0.1.4:80"), "b 10.0.1.3");
         swarm.restart(1, dir);
         let mut spec = overlay("n1", "10.0.1.0/24", 4097);
         spec.encrypted = true;
         swarm.ensure(&spec);
         swarm.container(1, "b", &[("n1", &["10.0.1.4/24"])]);
         swarm.apply();
-        let client = a.run(|| UdpSocket::bind("0.0.0.0:0").unwrap());
-        client.set_nonblocking(true).unwrap();
-        let is_answered = || {
-            client.send_to(b"?", "10.0.1.4:80").unwrap();
-            client.recv(&mut [0; 64]).is_ok()
-        };
-        assert!(crate::support::soon(&true, is_answered));
+        assert_eq!(ask_udp(&a, "10.0.1.4:80"), "b 10.0.1.3");
     });
 }
 
@@ -146,7 +137,7 @@ fn a_change_of_keys_loses_nothing() {
             both();
         }
         for node in &swarm.nodes {
-            node.net.retire_wireguard_keys();
+            node.net.retire_wireguard_keys().unwrap();
         }
         (0..20).for_each(|_| both());
     });
@@ -168,7 +159,7 @@ fn without_keys_an_encrypted_network_does_not_leave_the_host() {
 }
 
 #[test]
-fn an_encrypted_network_does_not_fall_back_when_the_tunnel_is_gone() {
+fn a_tunnel_that_is_gone_is_replaced_and_nothing_falls_back() {
     on_host(|dir| {
         let (mut swarm, [a, b]) = encrypted(dir);
         swarm.node_keys("n1");
@@ -192,7 +183,15 @@ fn an_encrypted_network_does_not_fall_back_when_the_tunnel_is_gone() {
                     socket.send_to(b"a-secret", "10.0.1.4:80").unwrap();
                 }
             });
-            ask_udp_in_vain(&a, "10.0.1.4:80");
+            let client = a.run(|| UdpSocket::bind("0.0.0.0:0").unwrap());
+            client
+                .set_read_timeout(Some(std::time::Duration::from_millis(20)))
+                .unwrap();
+            let is_answered = || {
+                client.send_to(b"a-secret", "10.0.1.4:80").unwrap();
+                client.recv(&mut [0; 64]).is_ok()
+            };
+            assert!(crate::support::soon(&true, is_answered));
         });
         assert!(!shows(&heap, "a-secret"));
     });

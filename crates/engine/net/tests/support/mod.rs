@@ -71,7 +71,14 @@ pub fn in_own_mounts<T: Send>(f: impl FnOnce() -> T + Send) -> (T, Child) {
 
 /// Opens the network of a daemon.
 pub fn open(dir: &Path, instance: &str) -> Net {
-    Net::open(NetConfig::new(dir.join(instance), instance)).unwrap()
+    let mut config = NetConfig::new(dir.join(instance), instance);
+    // A thread stands in for the process, and outlives the `Net` too.
+    config.tunnel_launcher.start = |socket| {
+        let listener = std::os::unix::net::UnixListener::bind(socket)?;
+        std::thread::spawn(move || skep_net::serve_tunnel(listener));
+        Ok(())
+    };
+    Net::open(config).unwrap()
 }
 
 /// Opens the network of a daemon on another host.

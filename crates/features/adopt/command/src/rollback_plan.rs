@@ -31,6 +31,12 @@ pub(crate) fn obstacles(
     }
     let is_manager = swarm["ControlAvailable"] == true;
     let session = skep.get("/swarm/session")?;
+    if session["IsEncrypted"] == true {
+        found.push(
+            "dockerd cannot be a node of an encrypted swarm: run `skep swarm update --encrypt=false` first"
+                .to_owned(),
+        );
+    }
     if is_manager {
         found.extend(ingress_with_ipv6(skep));
     } else if session["HasSkepLeader"] == true {

@@ -27,6 +27,7 @@ impl ImageExchange {
             newest: false,
         };
         self.neighbour(self.locate_part(request).await?.holder?)
+            .await
     }
 
     async fn locate_part(&self, request: LocateRequest) -> Option<LocateResponse> {
@@ -37,9 +38,17 @@ impl ImageExchange {
         .await
     }
 
-    fn neighbour(&self, holder: PartHolder) -> Option<Neighbour> {
+    async fn neighbour(&self, holder: PartHolder) -> Option<Neighbour> {
+        self.identity.dialer().settle(Some(&holder.node_id)).await;
+        let advertised = holder.addr.parse().ok()?;
+        let target = self
+            .identity
+            .dialer()
+            .target(&holder.node_id, advertised)
+            .ok()?;
         Some(Neighbour {
-            addr: holder.addr.parse().ok()?,
+            addr: target.addr,
+            runtime: target.runtime,
             id: holder.node_id,
             hostname: holder.hostname,
             asker: self.identity.node_id().to_owned(),
@@ -87,7 +96,7 @@ impl Neighbours for ImageExchange {
                     is_built: tag.is_built,
                     ..TagInfo::default()
                 },
-                node: Some(self.neighbour(answer.holder?)?),
+                node: Some(self.neighbour(answer.holder?).await?),
             })
         }
         .boxed()

@@ -34,6 +34,20 @@ pub(crate) fn describe(volume: &Volume, reports: &Reports) -> Option<String> {
         }
         Some(_) => "commits are on one disk only",
     };
+    let replicas = &reports.get(replica_set.primary()?)?.replicas;
+    let mut members = replica_set.members.iter();
+    let relayed = members.find(|member| {
+        replicas
+            .get(&member.node)
+            .is_some_and(|replica| replica.is_relayed)
+    });
+    let relayed = relayed.map(|member| {
+        format!(
+            "the path to {} is relayed, and so it cannot be the standby",
+            member.host
+        )
+    });
+    let why = why.or(relayed);
     Some(format!(
         "{}; {effect}",
         why.as_deref().unwrap_or("no replica is the standby yet")

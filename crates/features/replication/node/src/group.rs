@@ -53,7 +53,9 @@ impl Group {
         let is_fresh = |node: &&String| {
             let mut all = replicas.iter().map(|replicas| replicas.get(*node));
             all.all(|it| {
-                it.is_some_and(|it| it.is_fresh && (is_standby(node) || it.failure.is_none()))
+                it.is_some_and(|it| {
+                    it.is_fresh && !it.is_relayed && (is_standby(node) || it.failure.is_none())
+                })
             })
         };
         let fresh = replicas[0].keys().filter(is_fresh);

@@ -324,6 +324,7 @@ impl Volume {
         let facts = self.facts.lock();
         // Replicas do not age while the disk takes no writes. Otherwise the standby would be cleared before a failover.
         let now = facts.disk.doubted_since.unwrap_or_else(watchdog::now);
+        let is_synchronous = self.options().sync != skep_lease::SyncMode::Off;
         let replicas = facts.replicas.iter().map(|(node, (replica, whole))| {
             let is_fresh = whole.is_some_and(|whole| now <= whole + self.options().every);
             let replica = replica.clone();
@@ -331,6 +332,7 @@ impl Volume {
                 node.clone(),
                 ReplicaReport {
                     is_fresh,
+                    is_relayed: is_synchronous && self.context.identity.dialer().is_relayed(node),
                     ..replica
                 },
             )

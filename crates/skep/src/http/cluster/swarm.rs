@@ -48,8 +48,9 @@ pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
         ("GET", ["swarm", "session"]) => call::ok(&serde_json::json!({
             "HasSkepLeader": node.has_skep_leader(),
             "IsActive": !node.is_paused_or_drained(),
+            "IsEncrypted": node.is_encrypted(),
         })),
-        ("GET", ["swarm", "firewall"]) => call::ok(&node.firewall().await),
+        ("GET", ["swarm", "firewall"]) => call::ok(&node.setup_warnings().await),
         ("POST", ["swarm", "backup"]) => backup::make(call::for_feature(call)).await,
         ("POST", ["swarm", "restore"]) => backup::restore(call::for_feature(call)).await,
         ("GET", ["swarm", "unlockkey"]) => call::ok(&UnlockKey {

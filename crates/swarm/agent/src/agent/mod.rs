@@ -134,7 +134,8 @@ impl Agent {
             port,
         });
         let stop = CancellationToken::new();
-        let probes = peer_probes::run(Arc::clone(&worker), services.clone());
+        let dialer = config.identity.dialer().clone();
+        let probes = peer_probes::run(Arc::clone(&worker), services.clone(), dialer);
         let sessions = Sessions {
             identity: config.identity,
             remotes: config.remotes,
@@ -221,7 +222,11 @@ fn start_services(config: &AgentConfig, port: &Arc<NodePort>) -> (RunningService
     let (services, identity) = (services.unwrap_or_default(), config.identity.clone());
     let serving = services.clone();
     let accept = move |stream| serving.clone().accept(identity.clone(), stream);
-    (services, skep_async::spawn(Arc::clone(port).run(accept)))
+    let dialer = config.identity.dialer().clone();
+    (
+        services,
+        skep_async::spawn(Arc::clone(port).run(dialer, accept)),
+    )
 }
 
 /// Connections from other nodes are dropped, and those nodes continue elsewhere.

@@ -5,6 +5,7 @@
 use std::{fmt::Debug, sync::Arc, time::Duration};
 
 use skep_async_trait::async_trait;
+use skep_rpc::NodeDialer;
 use tokio::time::{Instant, sleep, timeout_at};
 use tracing::debug;
 
@@ -13,21 +14,37 @@ use super::{Dispatcher, sessions::Session};
 /// For the host of a node that is being upgraded.
 const RESTART_PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 const RESTART_PROBE_PAUSE: Duration = Duration::from_millis(500);
+const PATH_PROBE_PAUSE: Duration = Duration::from_millis(500);
 
 /// Reaches the hosts of nodes.
 #[async_trait]
 pub trait Hosts: Debug + Send + Sync {
-    /// Whether the kernel at this address answers within this time. The address may have a port.
-    async fn answers(&self, address: &str, within: Duration) -> bool;
+    /// Whether the kernel of this node answers within this time. The address may have a port.
+    async fn answers(&self, node: &str, address: &str, within: Duration) -> bool;
+
+    /// Waits briefly until it is known how a new node is reached.
+    async fn settle(&self, _node: &str) {}
+
+    /// Returns when a host that has never answered is worth another probe. By default that is never.
+    async fn await_path(&self, _node: &str) {
+        std::future::pending().await
+    }
 }
 
-#[derive(Debug)]
-pub struct NetworkHosts;
-
 #[async_trait]
-impl Hosts for NetworkHosts {
-    async fn answers(&self, address: &str, within: Duration) -> bool {
-        skep_rpc::host_answers(address, within).await
+impl Hosts for NodeDialer {
+    async fn answers(&self, node: &str, address: &str, within: Duration) -> bool {
+        self.host_answers(node, address, within).await == Some(true)
+    }
+
+    async fn settle(&self, node: &str) {
+        NodeDialer::settle(self, Some(node)).await;
+    }
+
+    /// No firewall drops probes inside the tunnel, but a new node has no path yet.
+    async fn await_path(&self, node: &str) {
+        self.await_route(node).await;
+        sleep(PATH_PROBE_PAUSE).await;
     }
 }
 
@@ -53,11 +70,15 @@ pub async fn watch(dispatcher: Arc<Dispatcher>, node: String, address: String, s
             continue;
         }
         let asked = Instant::now();
-        if dispatcher.hosts.answers(&address, probe.timeout).await {
+        if dispatcher
+            .hosts
+            .answers(&node, &address, probe.timeout)
+            .await
+        {
             dispatcher.sessions().host_answers(&node, id);
             heard = Some(Instant::now());
         } else if heard.is_none() {
-            return;
+            dispatcher.hosts.await_path(&node).await;
         } else {
             debug!("host of an unresponsive node is unreachable");
             let now = Instant::now();
@@ -80,7 +101,7 @@ pub async fn await_loss(dispatcher: Arc<Dispatcher>, node: String) {
     loop {
         if dispatcher
             .hosts
-            .answers(&address, RESTART_PROBE_TIMEOUT)
+            .answers(&node, &address, RESTART_PROBE_TIMEOUT)
             .await
         {
             has_answered = true;

@@ -21,22 +21,27 @@ const FIRST_PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 pub struct KnownHosts(Mutex<BTreeMap<String, String>>);
 
 impl KnownHosts {
-    /// Probes each node once when it becomes ready or moves. Runs until the store is closed.
-    pub async fn follow(&self, store: &Store, hosts: &dyn Hosts) {
+    /// Probes each other node once when it becomes ready or moves. Runs until the store is closed.
+    pub async fn follow(&self, store: &Store, own_id: &str, hosts: &dyn Hosts) {
+        let probe = async |node: &Node| {
+            if node.id != own_id {
+                self.probe(node, hosts).await;
+            }
+        };
         let (view, mut watch) = store.watch();
         let nodes = Vec::from_iter(view.nodes().cloned());
         drop(view);
         for node in nodes {
-            self.probe(&node, hosts).await;
+            probe(&node).await;
         }
         while let Some(commit) = watch.recv_commit().await {
             for event in commit.events.iter() {
                 match event {
-                    Event::Created(Object::Node(new)) => self.probe(new, hosts).await,
+                    Event::Created(Object::Node(new)) => probe(new).await,
                     Event::Updated {
                         old: Object::Node(old),
                         new: Object::Node(new),
-                    } if ready_address(old) != ready_address(new) => self.probe(new, hosts).await,
+                    } if ready_address(old) != ready_address(new) => probe(new).await,
                     Event::Removed(Object::Node(old)) => drop(self.0.lock().remove(&old.id)),
                     _ => {}
                 }
@@ -46,9 +51,11 @@ impl KnownHosts {
 
     async fn probe(&self, node: &Node, hosts: &dyn Hosts) {
         self.0.lock().remove(&node.id);
-        if let Some(address) = ready_address(node)
-            && hosts.answers(address, FIRST_PROBE_TIMEOUT).await
-        {
+        let Some(address) = ready_address(node) else {
+            return;
+        };
+        hosts.settle(&node.id).await;
+        if hosts.answers(&node.id, address, FIRST_PROBE_TIMEOUT).await {
             self.0.lock().insert(node.id.clone(), address.to_owned());
         }
     }
@@ -75,7 +82,7 @@ pub(super) async fn probe_all(dispatcher: Arc<Dispatcher>, known: Arc<KnownHosts
     addresses.remove(&dispatcher.node_id);
     let hosts = &dispatcher.hosts;
     let probes = addresses.iter().map(|(node, address)| async move {
-        (!hosts.answers(address, probe.timeout).await).then_some(node)
+        (!hosts.answers(node, address, probe.timeout).await).then_some(node)
     });
     let mut absent = Vec::from_iter(join_all(probes).await.into_iter().flatten());
     // If most hosts are silent, the managers are probably cut off from the workers.

@@ -5,6 +5,8 @@ use std::{pin::Pin, sync::Arc};
 use futures::Stream;
 use skep_async::boxed;
 use skep_objects::{
+    capabilities::Capability,
+    skep_v1::TunnelMode,
     swarmkit::{
         AssignmentsMessage, AssignmentsRequest, HeartbeatRequest, HeartbeatResponse,
         NodeDescription, SessionMessage, SessionRequest, TasksMessage, TasksRequest,
@@ -28,6 +30,7 @@ use super::{
     sessions::{Session, SessionError},
     statuses,
 };
+use crate::encryption::{Encryption, UNSUPPORTED_NODE};
 use crate::{leader_part::LeaderPart, volumes::reports};
 use crate::{node_change::is_down, orchestrator::returned_nodes::keep_tasks};
 
@@ -74,6 +77,11 @@ impl Dispatcher {
         self.refuse_clone(stored, address, offered)?;
         if let Some(description) = &description {
             check_description(description)?;
+            if !description.supports(Capability::Encryption)
+                && self.tunnel_mode() != TunnelMode::Off
+            {
+                return Err(Status::failed_precondition(UNSUPPORTED_NODE));
+            }
             if stored.description.as_ref() != Some(description) {
                 self.sessions().admit_description(node, Instant::now())?;
             }
@@ -147,6 +155,11 @@ impl Dispatcher {
 }
 
 impl Dispatcher {
+    /// Whether the swarm is encrypted.
+    pub fn tunnel_mode(&self) -> TunnelMode {
+        Encryption::mode_in(&self.store.view())
+    }
+
     /// Returns the node's session, whatever its id.
     pub fn current_session(&self, node: &str) -> Result<Session, Status> {
         Ok(self.sessions().current(node)?)

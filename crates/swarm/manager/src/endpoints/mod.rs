@@ -15,5 +15,5 @@ mod server;
 mod table;
 
 pub use server::{EndpointTables, EndpointsServer};
-pub use table::exposed_port;
-pub(crate) use table::{data_path_address, is_ingress};
+pub(crate) use table::is_ingress;
+pub use table::{data_path_address, exposed_port, wireguard_key};

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, pin::Pin, sync::Arc};
 use futures::{Stream, StreamExt};
 use skep_async::boxed;
 use skep_grpc::Streaming;
-use skep_objects::skep_v1::{EndpointsAck, EndpointsMessage};
+use skep_objects::skep_v1::{EndpointsAck, EndpointsMessage, TunnelMode};
 use skep_rpc::{caller_of, skep_v1::endpoints_server::Endpoints};
 use skep_store::{Store, View, Watch};
 use tokio::{
@@ -173,6 +173,7 @@ impl Endpoints for EndpointsServer {
         let first = acks.message().await?;
         let first = first.ok_or_else(|| Status::invalid_argument("session id missing"))?;
         let session = dispatcher.session(&node, &first.session_id)?;
+        let mut requires_tunnel = dispatcher.tunnel_mode() >= TunnelMode::Sending;
         let (out, incoming) = mpsc::channel(MAX_WAITING_MESSAGES);
         let (reply, id) = oneshot::channel();
         let stopped = || Status::aborted("endpoint tables are stopped");
@@ -197,7 +198,13 @@ impl Endpoints for EndpointsServer {
                 .clone()
                 .run_until_cancelled_owned(reader.run(acks)),
         );
-        let messages = ReceiverStream::new(incoming);
+        let messages = ReceiverStream::new(incoming).map(move |message| {
+            let requires_tunnel = std::mem::take(&mut requires_tunnel);
+            message.map(|message| EndpointsMessage {
+                requires_tunnel,
+                ..message
+            })
+        });
         Ok(Response::new(Box::pin(
             messages.take_until(session.ended.cancelled_owned()),
         )))

@@ -20,7 +20,7 @@ use tracing::error;
 
 use crate::{
     ca::{reconcile, signing},
-    dispatcher::{Dispatcher, hosts::NetworkHosts, known_hosts::KnownHosts},
+    dispatcher::{Dispatcher, known_hosts::KnownHosts},
     endpoints::EndpointTables,
     engines::Engines,
     leader_part::LeaderPart,
@@ -101,7 +101,7 @@ impl Leader {
             store.clone(),
             node_id,
             managers,
-            Arc::new(NetworkHosts),
+            Arc::new(identity.dialer().clone()),
             Box::new(parts.services.clone()),
             plugins.clone(),
             takeover,

@@ -20,7 +20,7 @@ use tracing::{debug, error, info};
 use crate::{
     control::ControlServer,
     data_location::takeover,
-    dispatcher::{hosts::NetworkHosts, known_hosts::KnownHosts},
+    dispatcher::known_hosts::KnownHosts,
     leader::{
         Leader, LeaderParts, MembershipControl,
         forced::{ForcedMarker, distrust_state},
@@ -67,7 +67,11 @@ pub struct Leadership {
 impl Leadership {
     /// Runs until `stop` is cancelled.
     pub async fn run(self, stop: CancellationToken) {
-        let probes = stop.run_until_cancelled(self.known_hosts.follow(&self.store, &NetworkHosts));
+        let probes = stop.run_until_cancelled(self.known_hosts.follow(
+            &self.store,
+            self.identity.node_id(),
+            self.identity.dialer(),
+        ));
         tokio::select! {
             _ = futures::future::join(self.follow_elections(stop.clone()), probes) => {}
             () = super::stall::watch(&self.store, &self.node) => {}

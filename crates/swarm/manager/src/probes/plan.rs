@@ -3,13 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use skep_objects::skep_v1::{ProbeReport, ProbeRequest, ProbeTarget};
+use skep_objects::skep_v1::{ProbeReport, ProbeRequest, ProbeTarget, TunnelMode};
 use skep_objects::swarmkit::port_config::{Protocol, PublishMode};
 use skep_objects::swarmkit::{Network, Node, TaskState, WeightedPeer, node_status::State};
 use skep_store::View;
 
 use super::MAX_TEXT_CHARS;
 use crate::allocator::is_overlay;
+use crate::encryption::Encryption;
 use crate::endpoints::data_path_address;
 
 /// The most nodes that one node sends packets to. A swarm with up to one more node than this tests
@@ -62,7 +63,13 @@ impl Plan {
             .map(|node| (node.id.clone(), data_path_address(node)))
             .filter(|(id, addr)| attending.contains(id) && !addr.is_empty())
             .collect();
-        let ring: Vec<&str> = addresses.keys().map(String::as_str).collect();
+        // An encrypted swarm tests its paths inside the tunnel, and needs none of these ports.
+        let is_plain = Encryption::mode_in(view) < TunnelMode::Sending;
+        let ring: Vec<&str> = addresses
+            .keys()
+            .filter(|_| is_plain)
+            .map(String::as_str)
+            .collect();
         let nodes = ready.iter().map(|node| Part {
             id: node.id.clone(),
             attends: attending.contains(&node.id),
@@ -87,6 +94,7 @@ impl Plan {
             // The port of the WireGuard mesh, which carries encrypted networks.
             ports.push(port + 1);
         }
+        ports.retain(|_| is_plain);
         Self {
             nodes: nodes.collect(),
             ports,

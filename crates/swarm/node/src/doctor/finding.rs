@@ -17,7 +17,7 @@ pub enum Level {
 pub struct Finding {
     /// `quorum`, `ports`, `firewall`, `path`, `mtu`, `clocks`, `versions`, `certificates`, `disk`, `nodes`,
     /// `subnets`, `networks`, `services`, `limits`, `store`, `features`, `addresses`, `reports`, `volumes`,
-    /// `loss`, `mesh`.
+    /// `loss`, `mesh`, `encryption`.
     pub check: &'static str,
     /// The host name concerned.
     pub node: String,
@@ -28,7 +28,7 @@ pub struct Finding {
 }
 
 impl Finding {
-    pub(super) fn ok(check: &'static str, node: &str, text: impl Into<String>) -> Self {
+    pub fn ok(check: &'static str, node: &str, text: impl Into<String>) -> Self {
         Self::new(check, node, Level::Ok, text, "")
     }
 
@@ -38,6 +38,19 @@ impl Finding {
 
     pub fn problem(check: &'static str, node: &str, text: impl Into<String>, advice: &str) -> Self {
         Self::new(check, node, Level::Problem, text, advice)
+    }
+
+    /// The warning that a swarm without encryption uses these public addresses.
+    pub fn plain_text(addresses: &str) -> Self {
+        let text = format!(
+            "traffic between nodes crosses {addresses} in plain text, also requests that came by HTTPS"
+        );
+        Self::warning(
+            "encryption",
+            "swarm",
+            text,
+            "run `skep swarm update --encrypt` on a manager",
+        )
     }
 
     fn new(

@@ -23,6 +23,7 @@ pub(super) struct SwarmPorts {
     pub(super) data_path: u32,
     /// The address at which this host receives overlay packets.
     pub(super) addr: Option<IpAddr>,
+    pub(super) is_encrypted: bool,
 }
 
 impl SwarmPorts {
@@ -52,6 +53,12 @@ impl SwarmPorts {
         let managers = managers.iter().map(|port| format!("{port}/tcp"));
         let managers = managers.collect::<Vec<_>>().join(" and ");
         let [open, encrypted] = self.of_overlays();
+        if self.is_encrypted {
+            return format!(
+                "open {managers} on managers, and {encrypted}/udp on all nodes that are not behind NAT. \
+                 `skep swarm doctor` on a manager tests the connections"
+            );
+        }
         format!(
             "open these ports between all nodes: {managers} to managers, {open}/udp, {encrypted}/udp where \
              networks are encrypted, {IMAGE_PORT}/tcp for images, and {IMAGE_PORT}/udp where nodes run \
@@ -63,8 +70,22 @@ impl SwarmPorts {
     /// The commands that open the ports, if the firewall has such commands.
     fn commands(&self, is_firewalld: bool, is_ufw: bool) -> Option<String> {
         let mut ports = self.of_managers();
-        ports.insert(IMAGE_PORT);
         let [open, encrypted] = self.of_overlays();
+        if self.is_encrypted {
+            let ports = ports
+                .iter()
+                .map(|port| format!("{port}/tcp"))
+                .chain([format!("{encrypted}/udp")]);
+            if is_firewalld {
+                let options: String = ports.map(|port| format!(" --add-port={port}")).collect();
+                return Some(format!(
+                    "With firewalld: firewall-cmd --permanent{options} && firewall-cmd --reload"
+                ));
+            }
+            let commands = Vec::from_iter(ports.map(|port| format!("ufw allow {port}")));
+            return is_ufw.then(|| format!("With ufw: {}", commands.join(" && ")));
+        }
+        ports.insert(IMAGE_PORT);
         if is_firewalld {
             let tcp = ports.iter().map(|port| format!(" --add-port={port}/tcp"));
             let family = match self.addr {
@@ -158,6 +179,17 @@ mod tests {
     }
 
     #[test]
+    fn an_encrypted_swarm_needs_two_ports() {
+        let ports = SwarmPorts {
+            is_encrypted: true,
+            ..SwarmPorts::default()
+        };
+        let ufw = "With ufw: ufw allow 2377/tcp && ufw allow 4790/udp";
+        assert_eq!(ports.commands(false, true).as_deref(), Some(ufw));
+        assert!(!ports.advice().contains("4789"));
+    }
+
+    #[test]
     fn the_swarm_s_own_ports_are_named() {
         let usual = SwarmPorts::default().advice();
         let begin =
@@ -170,7 +202,7 @@ mod tests {
         let ports = SwarmPorts {
             managers: SwarmPorts::ports_of(&[peer("10.0.0.1:2399"), peer("[fd00::2]:2399")]),
             data_path: 5789,
-            addr: None,
+            ..SwarmPorts::default()
         };
         let begin =
             "open these ports between all nodes: 2399/tcp to managers, 5789/udp, 5790/udp where";

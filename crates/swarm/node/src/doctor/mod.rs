@@ -10,6 +10,7 @@ mod mesh;
 mod node_facts;
 mod node_paths;
 mod ping;
+mod setup;
 mod store;
 mod subnets;
 
@@ -41,7 +42,7 @@ const MANAGER_TIMEOUT: Duration = Duration::from_secs(3);
 const EXAMINATION_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The doctor finds these problems itself, with a finding for each node.
-const DETAILED_CHECKS: [&str; 3] = ["quorum", "nodes", "features"];
+const DETAILED_CHECKS: [&str; 4] = ["quorum", "nodes", "features", "encryption"];
 
 /// What is known about this node before other nodes are contacted.
 struct ExaminedNode {
@@ -67,27 +68,6 @@ impl ExaminedNode {
 }
 
 impl SwarmNode {
-    /// What this host's firewall must allow; nothing without a firewall. This is fast, and also works outside a
-    /// swarm.
-    pub async fn firewall(&self) -> Vec<Finding> {
-        let ports = match &*self.membership() {
-            MembershipState::Member(member) => {
-                let status = member.status.borrow();
-                let node = status.session.node.as_ref();
-                firewall::SwarmPorts {
-                    managers: firewall::SwarmPorts::ports_of(&status.remotes),
-                    data_path: node.map_or(0, |node| node.vxlanudp_port),
-                    addr: Some(member.settings.overlay_addr()),
-                }
-            }
-            MembershipState::Inactive | MembershipState::Locked | MembershipState::Broken(..) => {
-                firewall::SwarmPorts::default()
-            }
-        };
-        let examined = skep_async::spawn_blocking(move || firewall::examine(&ports)).await;
-        examined.ok().flatten().into_iter().collect()
-    }
-
     /// Everything that was found, the worst first.
     pub async fn doctor(&self) -> Result<Vec<Finding>, SwarmError> {
         if matches!(*self.membership(), MembershipState::Inactive) {
@@ -157,12 +137,14 @@ impl SwarmNode {
         if let Some(identity) = &node.identity {
             found.extend(ports(&node.remotes, identity).await);
         }
-        targets.retain(|(_, ip)| *ip != node.addr);
+        // An encrypted swarm tests its paths inside the tunnel.
+        let is_encrypted = self.is_encrypted();
+        targets.retain(|(_, ip)| *ip != node.addr && !is_encrypted);
         // A ping does not test the swarm's ports.
         let has_untested_ports = !targets.is_empty();
         found.extend(paths(targets).await);
         if has_untested_ports || found.iter().any(firewall::may_explain) {
-            found.extend(self.firewall().await);
+            found.extend(self.firewall_finding().await);
         }
         found.sort_by_key(|finding| std::cmp::Reverse(finding.level));
         Ok(found)

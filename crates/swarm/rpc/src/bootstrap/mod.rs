@@ -201,8 +201,13 @@ async fn issue_certificate(
     csr: &Csr,
 ) -> Result<Vec<u8>, BootstrapError> {
     let mut client = NodeCaClient::new(channel);
+    let mut request = with_deadline(request);
+    let supported = tonic::metadata::MetadataValue::from_static("true");
+    request
+        .metadata_mut()
+        .insert(skep_objects::encryption::JOIN_METADATA, supported);
     let answer = client
-        .issue_node_certificate(with_deadline(request))
+        .issue_node_certificate(request)
         .await
         .map_err(BootstrapError::Rpc)?;
     let node_id = answer.into_inner().node_id;

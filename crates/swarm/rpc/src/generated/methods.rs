@@ -93,4 +93,7 @@ const METHODS: &[Method] = &[
     Method { service: "skep.v1.Quorum", name: "Messages", allowed: AllowedCallers::Managers, forwarding: Forwarding::Never, streams_in: true },
     Method { service: "skep.v1.Releases", name: "List", allowed: AllowedCallers::Managers, forwarding: Forwarding::Always, streams_in: false },
     Method { service: "skep.v1.Releases", name: "Submit", allowed: AllowedCallers::Managers, forwarding: Forwarding::Always, streams_in: false },
+    Method { service: "skep.v1.Tunnels", name: "Attend", allowed: AllowedCallers::Members, forwarding: Forwarding::Always, streams_in: true },
+    Method { service: "skep.v1.Tunnels", name: "Status", allowed: AllowedCallers::Members, forwarding: Forwarding::Always, streams_in: false },
+    Method { service: "skep.v1.Tunnels", name: "Switch", allowed: AllowedCallers::Managers, forwarding: Forwarding::Always, streams_in: false },
 ];

@@ -514,6 +514,104 @@ pub mod images_server {
         }
     }
 }
+/// The client of `skep.v1.Tunnels`.
+pub mod tunnels_client {
+    /// Served by skep managers.
+    /// @callers members
+    /// @forward always
+    #[derive(Debug, Clone)]
+    pub struct TunnelsClient(skep_grpc::Client);
+    impl TunnelsClient {
+        pub fn new(transport: impl skep_grpc::Transport) -> Self {
+            Self(skep_grpc::Client::new(transport))
+        }
+        pub fn with_origin(
+            transport: impl skep_grpc::Transport,
+            origin: http::Uri,
+        ) -> Self {
+            Self(skep_grpc::Client::with_origin(transport, origin))
+        }
+        #[must_use]
+        pub fn max_decoding_message_size(self, limit_bytes: usize) -> Self {
+            Self(self.0.max_decoding_message_size(limit_bytes))
+        }
+        pub fn attend(
+            &mut self,
+            request: impl tonic::IntoStreamingRequest<
+                Message = ::skep_objects::skep_v1::TunnelReport,
+            >,
+        ) -> skep_grpc::Reply<
+            '_,
+            skep_grpc::Streaming<::skep_objects::skep_v1::TunnelUpdate>,
+        > {
+            self.0.streaming("/skep.v1.Tunnels/Attend", request.into_streaming_request())
+        }
+        /// Turns the swarm's encryption on or off. Returns when all nodes have switched.
+        /// @callers managers
+        pub fn switch(
+            &mut self,
+            request: impl tonic::IntoRequest<
+                ::skep_objects::skep_v1::SwitchEncryptionRequest,
+            >,
+        ) -> skep_grpc::Reply<'_, ()> {
+            self.0.unary("/skep.v1.Tunnels/Switch", request.into_request())
+        }
+        /// Tests the paths of the node with this id, or of all nodes. Returns JSON of skep_objects::encryption::EncryptionStatus.
+        /// A worker gets only its own paths.
+        pub fn status(
+            &mut self,
+            request: impl tonic::IntoRequest<::prost::alloc::string::String>,
+        ) -> skep_grpc::Reply<'_, ::prost::alloc::vec::Vec<u8>> {
+            self.0.unary("/skep.v1.Tunnels/Status", request.into_request())
+        }
+    }
+}
+/// The server of `skep.v1.Tunnels`.
+pub mod tunnels_server {
+    /// Served by skep managers.
+    /// @callers members
+    /// @forward always
+    #[skep_async_trait::async_trait]
+    pub trait Tunnels: Send + Sync + 'static {
+        type AttendStream: futures::Stream<
+                Item = Result<::skep_objects::skep_v1::TunnelUpdate, tonic::Status>,
+            >
+            + Send
+            + 'static;
+        async fn attend(
+            &self,
+            request: tonic::Request<
+                skep_grpc::Streaming<::skep_objects::skep_v1::TunnelReport>,
+            >,
+        ) -> Result<tonic::Response<Self::AttendStream>, tonic::Status>;
+        /// Turns the swarm's encryption on or off. Returns when all nodes have switched.
+        /// @callers managers
+        async fn switch(
+            &self,
+            request: tonic::Request<::skep_objects::skep_v1::SwitchEncryptionRequest>,
+        ) -> Result<tonic::Response<()>, tonic::Status>;
+        /// Tests the paths of the node with this id, or of all nodes. Returns JSON of skep_objects::encryption::EncryptionStatus.
+        /// A worker gets only its own paths.
+        async fn status(
+            &self,
+            request: tonic::Request<::prost::alloc::string::String>,
+        ) -> Result<tonic::Response<::prost::alloc::vec::Vec<u8>>, tonic::Status>;
+    }
+    pub type TunnelsServer<S> = skep_grpc::Server<Methods, S>;
+    #[derive(Debug)]
+    pub struct Methods;
+    impl<S: Tunnels> skep_grpc::Dispatch<S> for Methods {
+        const NAME: &'static str = "skep.v1.Tunnels";
+        fn dispatch(call: skep_grpc::Call<S>) -> skep_grpc::HttpReply {
+            match call.path() {
+                "/skep.v1.Tunnels/Attend" => call.streaming(S::attend),
+                "/skep.v1.Tunnels/Switch" => call.unary(S::switch),
+                "/skep.v1.Tunnels/Status" => call.unary(S::status),
+                _ => call.unimplemented(),
+            }
+        }
+    }
+}
 /// The client of `skep.v1.Copies`.
 pub mod copies_client {
     /// Served by skep managers. Nodes treat Unimplemented as "the manager is dockerd".

@@ -11,6 +11,7 @@ use tokio::sync::watch;
 
 use super::{NodeCertificate, NodeKey, RootBundle};
 use crate::identity::tls::{self, TlsError};
+use crate::node_dialer::NodeDialer;
 
 /// A matching set of key, certificate and roots, with the TLS settings for them.
 pub struct Credentials {
@@ -84,12 +85,13 @@ impl fmt::Debug for Credentials {
     }
 }
 
-/// A handle to the current credentials. Clones share them.
+/// A handle to the current credentials, and to the paths on which they are presented to other nodes. Clones share both.
 #[derive(Clone, Debug)]
 pub struct NodeIdentity {
     node_id: Arc<str>,
     cluster_id: Arc<str>,
     current: Arc<watch::Sender<Arc<Credentials>>>,
+    dialer: NodeDialer,
 }
 
 impl NodeIdentity {
@@ -99,6 +101,7 @@ impl NodeIdentity {
             node_id: credentials.certificate.node_id().into(),
             cluster_id: credentials.certificate.cluster_id().into(),
             current: Arc::new(watch::Sender::new(Arc::new(credentials))),
+            dialer: NodeDialer::default(),
         }
     }
 
@@ -110,6 +113,11 @@ impl NodeIdentity {
     /// The cluster id. It never changes.
     pub fn cluster_id(&self) -> &str {
         &self.cluster_id
+    }
+
+    /// How this node reaches other nodes.
+    pub fn dialer(&self) -> &NodeDialer {
+        &self.dialer
     }
 
     /// The role in the current certificate.

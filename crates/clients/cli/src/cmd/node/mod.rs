@@ -10,6 +10,7 @@ use skep_client::{escape, url};
 use self::list::ls;
 use super::objects::{TemplateRules, each, inspect, text};
 use super::service::{await_drained_data, given_filters, print_tasks};
+use super::swarm::encryption;
 use crate::cmd::versioned::Update;
 use crate::context::Context;
 use crate::error::{CliError, join};
@@ -118,7 +119,16 @@ async fn show(context: &Context, matches: &Matches) -> Result<(), CliError> {
         let mut errors = Vec::new();
         for name in matches.args() {
             match find(context, name).await {
-                Ok(node) => print!("{}", pretty::describe(&node)),
+                Ok(node) => {
+                    print!("{}", pretty::describe(&node));
+                    // Docker's output has no paths.
+                    if crate::program::name_as_called() != "docker"
+                        && let Some(status) =
+                            encryption::paths_of(&context.client, text(&node, "/ID")).await
+                    {
+                        print!("{}", pretty::describe_paths(&status));
+                    }
+                }
                 Err(error) => errors.push(error),
             }
         }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
+use skep_objects::encryption::EncryptionStatus;
 
 use crate::cmd::objects::text;
 use crate::output::{bytes_binary, capitalized};
@@ -49,6 +50,15 @@ pub(super) fn describe(node: &Value) -> String {
             " Issuer Public Key:\t{}",
             text(tls, "/CertIssuerPublicKey")
         ));
+    }
+    lines.join("\n") + "\n"
+}
+
+/// The section that an encrypted swarm adds.
+pub(super) fn describe_paths(status: &EncryptionStatus) -> String {
+    let mut lines = vec![format!("Encrypted Paths:\n MTU:\t\t\t{}", status.mtu)];
+    for path in &status.paths {
+        lines.push(format!(" - {}: {}", path.to, path.describe()));
     }
     lines.join("\n") + "\n"
 }

@@ -10,6 +10,7 @@ use super::install::{Facts, ensure_daemon, open_ports};
 use super::{
     Server, await_ready, overlay_port, public_ports, run_doctor, swarm_context, unlocked_state,
 };
+use crate::cmd::swarm::encryption;
 use crate::cmd::typed::get;
 use crate::cmd::versioned::Update;
 use crate::context::Context;
@@ -31,21 +32,25 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
         return Err(server.error("it is in another swarm, or was removed from this one: run `skep swarm leave` there first"));
     }
     let mut node = await_ready(&context.client, &server, false).await?;
-    // Packets of overlay networks are not authenticated, so only nodes may send them.
+    let is_encrypted = encryption::paths_of(&context.client, &node.id)
+        .await
+        .is_some();
+    // Plain packets of overlay networks are not authenticated, so only nodes may send them.
     let overlay_from = |node: &Node| {
-        Some(format!(
-            "{}@{}",
-            overlay_port(&swarm),
-            data_path_address(node)?
-        ))
+        let address = data_path_address(node).filter(|_| !is_encrypted)?;
+        Some(format!("{}@{address}", overlay_port(&swarm)))
     };
     let others: Vec<&Node> = nodes.iter().filter(|it| it.id != node.id).collect();
-    let mut rules = public_ports(&swarm, node.manager_addr());
+    let mut rules = public_ports(&swarm, node.manager_addr(), is_encrypted);
     rules.extend(others.iter().filter_map(|it| overlay_from(it)));
     open_ports(&server, &facts, &node.status.addr, &rules).await?;
     let stored = StoredContext::find(context, &context.name)?;
     let rule: Vec<String> = overlay_from(&node).into_iter().collect();
-    for known in stored.servers().iter().filter(|it| it.has_firewall) {
+    for known in stored
+        .servers()
+        .iter()
+        .filter(|it| it.has_firewall && !is_encrypted)
+    {
         if let Some(peer) = others.iter().find(|it| it.id == known.node) {
             let other = Server::new(&known.url)?;
             let opened = async {

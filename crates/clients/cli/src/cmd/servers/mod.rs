@@ -17,7 +17,7 @@ pub(super) use self::server::Server;
 pub(super) use self::swarm_context::refresh_context;
 use super::doctor;
 use super::objects::text;
-use super::swarm::unlock::print_unlock_key;
+use super::swarm::{encryption, unlock::print_unlock_key};
 use super::typed::get;
 use crate::context::Context;
 use crate::error::CliError;
@@ -79,8 +79,12 @@ pub(super) async fn init(
         }
     }
     let node = await_ready(&client, &server, true).await?;
+    if matches.flag("encrypt") {
+        server.report("encrypting the traffic between nodes");
+        encryption::encrypt_new_swarm(&client).await?;
+    }
     let swarm: Swarm = get(&client, "/swarm").await?;
-    let rules = public_ports(&swarm, node.manager_addr());
+    let rules = public_ports(&swarm, node.manager_addr(), matches.flag("encrypt"));
     install::open_ports(&server, &facts, &node.status.addr, &rules).await?;
     swarm_context::record(&remote, &mut stored, &server, &node, facts.has_firewall()).await?;
     swarm_context::activate(context, &stored)?;
@@ -120,12 +124,14 @@ fn overlay_port(swarm: &Swarm) -> u32 {
 }
 
 /// Those of the reverse proxy, and those on which peers have to authenticate. A worker may be promoted later.
-fn public_ports(swarm: &Swarm, manager_address: &str) -> Vec<String> {
+fn public_ports(swarm: &Swarm, manager_address: &str, is_encrypted: bool) -> Vec<String> {
     let managers = manager_address
         .rsplit_once(':')
         .map_or("2377", |(_, port)| port);
-    let tcp = ["80", "443", managers, "7946"].map(|port| format!("{port}/tcp"));
-    tcp.into_iter()
+    let tcp = ["80", "443", managers]
+        .into_iter()
+        .chain((!is_encrypted).then_some("7946"));
+    tcp.map(|port| format!("{port}/tcp"))
         .chain([format!("{}/udp", overlay_port(swarm) + 1)])
         .collect()
 }

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::unlock::print_unlock_key;
-use super::{print_firewall_ports, print_join_command, spec};
+use super::{encryption, print_firewall_ports, print_join_command, spec};
 use crate::cmd::servers;
 use crate::context::Context;
 use crate::error::{CliError, ErrorCause, cause_of};
@@ -58,6 +58,15 @@ pub(super) async fn init(context: &Context, matches: &Matches) -> Result<(), Cli
             }
             error
         })?;
+    if matches.flag("encrypt")
+        && let Err(error) = encryption::encrypt_new_swarm(&context.client).await
+    {
+        // The next restart needs the key all the same.
+        if matches.flag("autolock") {
+            print_unlock_key(context).await?;
+        }
+        return Err(error);
+    }
     println!(
         "Swarm initialized: current node ({}) is now a manager.\n",
         node.as_str().unwrap_or_default()

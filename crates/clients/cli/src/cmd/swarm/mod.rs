@@ -1,6 +1,7 @@
 //! `swarm`: making, joining and leaving a swarm.
 
 mod ca;
+pub(super) mod encryption;
 mod init;
 mod rotation;
 mod spec;
@@ -34,6 +35,7 @@ const SPEC_FLAGS: &str = "
 --backup-to string
 --cert-expiry duration=2160h0m0s
 --dispatcher-heartbeat duration=5s
+--encrypt
 --external-ca external-ca
 --http-connections string
 --http-labels string
@@ -71,6 +73,7 @@ pub(super) const COMMANDS: &[Command] = &[
 --default-addr-pool ipNetSlice
 --default-addr-pool-mask-length uint32=24
 --dispatcher-heartbeat duration=5s
+--encrypt
 --external-ca external-ca
 --force-new-cluster
 --beside-docker
@@ -237,6 +240,10 @@ async fn leave(context: &Context, matches: &Matches) -> Result<(), CliError> {
 async fn update(context: &Context, matches: &Matches) -> Result<(), CliError> {
     if matches.text("schedule-labels") == "swarm-cronjob" {
         super::manager_support::require(context, "schedules").await?;
+    }
+    // First, because it is the change that may be refused.
+    if matches.given("encrypt") {
+        encryption::switch(&context.client, matches.flag("encrypt")).await?;
     }
     let before = context.client.get("/swarm").await?;
     let was_locked = before["Spec"]["EncryptionConfig"]["AutoLockManagers"] == true;

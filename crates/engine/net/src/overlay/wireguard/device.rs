@@ -1,78 +1,58 @@
-//! The tunnel device: its addresses and routes, and the one that the daemon serves itself.
-
-use std::net::SocketAddr;
-use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+//! The addresses, the route and the MTU of the tunnel device.
 
 use skep_netlink::route::{Route, RouteSocket};
-use skep_netlink::{Cidr, Netns};
-use tokio::runtime::Handle;
-use tun_rs::DeviceBuilder;
+use skep_netlink::{Cidr, NetlinkError};
 
-use super::engine::Engine;
-use super::key::network;
-use super::{NodeKey, TunnelPlace, address_of, tunnel_mtu};
-use crate::error::NetError;
-use crate::overlay::SwarmSpec;
+use super::addresses::{RELAY_PREFIX_BITS, network, tunnel_address};
+use super::setup::TunnelSetup;
+use super::tunnel_mtu;
+use crate::overlay::{ETHERNET_MTU, SwarmSpec};
 
-/// Gives the device its address, and leads to all others by it.
-pub(super) fn set_up(
+/// The device's MTU in an encrypted swarm. Routes limit the size of packets there. One that was sent before a route was
+/// lowered must still pass, in fragments outside the tunnel.
+const UNLIMITED_MTU: u32 = 16384;
+const IPV6_AND_TCP_HEADER_BYTES: u32 = 60;
+
+/// Gives the device its addresses, and leads to all other nodes by it.
+pub(super) fn configure(
     interface: &str,
     swarm: &SwarmSpec,
+    setup: &TunnelSetup,
     route: &mut RouteSocket,
-) -> Result<(), NetError> {
-    let failed = || NetError::netlink(format!("set up tunnel device {interface}"));
-    let index = route
-        .link(interface)
-        .map_err(failed())?
-        .map_or(0, |l| l.index);
-    route
-        .set_mtu(index, tunnel_mtu(swarm, 1500))
-        .map_err(failed())?;
-    route.set_up_without_ipv6(index).map_err(failed())?;
-    let own = Cidr::host(address_of(&swarm.node_id).into());
-    route.add_address(index, own).map_err(failed())?;
-    let all = Route::on_link(network(), index);
-    route.set_route(&all).map_err(failed())
-}
-
-/// A device that the daemon itself serves.
-pub(super) fn userspace(
-    place: &TunnelPlace<'_>,
-    runtime: &Handle,
-    key: &NodeKey,
-    swarm: &SwarmSpec,
-    host: &Netns,
-) -> Result<Engine, NetError> {
-    let failed = |attempt: String| move |source| NetError::Socket { attempt, source };
-    let address = SocketAddr::new(swarm.data_path_addr, place.port);
-    let interface = place.interface;
-    let socket = host.run(|| {
-        let socket = std::net::UdpSocket::bind(address);
-        let socket = socket.and_then(|socket| socket.set_nonblocking(true).map(|()| socket));
-        socket.map_err(failed(format!("bind {address}/udp")))
-    })??;
-    let device = place
-        .netns
-        .run(|| device(interface).map_err(failed(format!("create tunnel device {interface}"))))??;
-    Engine::start(runtime, key.clone(), device, socket)
-        .map_err(failed(format!("serve tunnel device {interface}")))
-}
-
-/// The device lives as long as a descriptor of it.
-fn device(interface: &str) -> std::io::Result<OwnedFd> {
-    let device = DeviceBuilder::new()
-        .name(interface)
-        .enable(false)
-        .build_sync()?;
-    let device = device.as_fd().try_clone_to_owned()?;
-    set_nonblocking(device.as_fd())?;
-    Ok(device)
-}
-
-fn set_nonblocking(fd: BorrowedFd<'_>) -> std::io::Result<()> {
-    let flags = rustix::fs::fcntl_getfl(fd)?;
-    Ok(rustix::fs::fcntl_setfl(
-        fd,
-        flags | rustix::fs::OFlags::NONBLOCK,
-    )?)
+) -> Result<(), NetlinkError> {
+    let index = route.link(interface)?.map_or(0, |link| link.index);
+    let mtu = match setup.swarm_mtu {
+        Some(_) => UNLIMITED_MTU,
+        None => tunnel_mtu(swarm, ETHERNET_MTU),
+    };
+    route.set_mtu(index, mtu)?;
+    route.set_up_without_ipv6(index)?;
+    route.add_address(
+        index,
+        Cidr::host(tunnel_address(&swarm.node_id, None).into()),
+    )?;
+    for address in route.addresses()? {
+        let is_relayed = address.index == index && address.cidr.prefix == RELAY_PREFIX_BITS;
+        if is_relayed && !setup.relayed_addresses.contains(&address.cidr) {
+            route.delete_address(index, address.cidr)?;
+        }
+    }
+    // An IPv6 route cannot have an MTU below 1280, so TCP between daemons is limited by its MSS.
+    let advertised_mss = setup
+        .swarm_mtu
+        .map_or(0, |mtu| mtu.saturating_sub(IPV6_AND_TCP_HEADER_BYTES));
+    let route_to = |subnet: Cidr| Route {
+        advertised_mss,
+        // It comes before the route that the kernel adds for an address.
+        metric: 1,
+        ..Route::on_link(subnet, index)
+    };
+    for address in &setup.relayed_addresses {
+        route.add_address(index, *address)?;
+        route.set_route(&route_to(address.network()))?;
+    }
+    // The device of an earlier release has a narrower route, which would win.
+    let former = Cidr::new(network().addr, 32);
+    route.delete_route(&Route::on_link(former, index))?;
+    route.set_route(&route_to(network()))
 }

@@ -1,19 +1,13 @@
-//! This node's WireGuard key, and the tunnel address that follows from a node's id.
+//! This node's WireGuard key.
 
 use std::fs;
-use std::net::Ipv6Addr;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use boringtun::x25519::{PublicKey, StaticSecret};
-use sha2::{Digest, Sha256};
 use skep_files::{Durability, FileError};
-use skep_netlink::Cidr;
 
 use crate::error::NetError;
-
-/// Tunnel addresses: this prefix and twelve bytes of a hash of the node's id.
-const PREFIX: [u8; 4] = [0xfd, 0x53, 0x6b, 0x70];
 
 /// After this a key is replaced: as often as Docker replaces those of its encrypted networks.
 pub(crate) const MAX_AGE: Duration = Duration::from_secs(12 * 60 * 60);
@@ -55,7 +49,7 @@ impl NodeKey {
         Ok(NodeKey::new(bytes, SystemTime::now()))
     }
 
-    fn new(bytes: [u8; 32], made: SystemTime) -> NodeKey {
+    pub fn new(bytes: [u8; 32], made: SystemTime) -> NodeKey {
         let secret = StaticSecret::from(bytes);
         let public = PublicKey::from(&secret);
         NodeKey {
@@ -69,20 +63,6 @@ impl NodeKey {
     pub fn is_old(&self) -> bool {
         self.made.elapsed().is_ok_and(|age| age > MAX_AGE)
     }
-}
-
-/// The tunnel address of a node: keys come and go, it stays.
-pub(crate) fn address_of(node_id: &str) -> Ipv6Addr {
-    let mut bytes = [0; 16];
-    bytes[..4].copy_from_slice(&PREFIX);
-    bytes[4..].copy_from_slice(&Sha256::digest(node_id)[..12]);
-    Ipv6Addr::from(bytes)
-}
-
-pub(crate) fn network() -> Cidr {
-    let mut bytes = [0; 16];
-    bytes[..4].copy_from_slice(&PREFIX);
-    Cidr::new(Ipv6Addr::from(bytes).into(), 32)
 }
 
 #[cfg(test)]
@@ -110,11 +90,5 @@ mod tests {
         assert!(NodeKey::load_or_create(&path).unwrap().is_old());
         let third = NodeKey::create(&path).unwrap();
         assert!(third.public != second.public && !third.is_old());
-    }
-
-    #[test]
-    fn tunnel_addresses_are_the_nodes() {
-        let (one, two) = (address_of("one"), address_of("two"));
-        assert!(one != two && network().contains(one.into()));
     }
 }

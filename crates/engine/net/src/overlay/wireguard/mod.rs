@@ -1,63 +1,51 @@
-//! The WireGuard tunnels between nodes that carry encrypted networks. The kernel's WireGuard is used if
-//! it exists, otherwise an implementation in userspace. Nodes of both kinds can talk to each other.
+//! The WireGuard tunnel between nodes, which carries encrypted networks, and all traffic of an encrypted swarm. The kernel's
+//! WireGuard is used if it exists, otherwise a process. Both outlive the daemon, and nodes of both kinds can talk to each other.
 //!
 //! ```text
 //! container -> bridge -> vxlan          | tunnel device -> WireGuard | UDP (data path + 1) -> other node
 //! the network's namespace               | the tunnel's               | the host's
 //! ```
 //! The tunnel device and the sockets of the VXLAN devices are in a namespace of their own, which no other
-//! way leads out of. So nothing is sent unencrypted when the tunnel or the daemon is down, no firewall of
+//! way leads out of. So nothing is sent unencrypted when the tunnel is down, no firewall of
 //! the host sees what is in the tunnel, and its rules cost these packets no time.
 
-mod batch;
+mod addresses;
 mod device;
-mod engine;
 mod kernel;
 mod key;
-mod peer;
-mod peers;
+pub(crate) mod process;
+mod setup;
 
-use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use std::net::{Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 
-use skep_netlink::Netns;
 use skep_netlink::nft::{Family, NftSocket, Table, Transaction};
 use skep_netlink::route::RouteSocket;
-use tokio::runtime::Handle;
+use skep_netlink::{Netns, sysctl};
+use skep_objects::encryption::VXLAN_OVERHEAD;
 
-use self::device::{set_up, userspace};
-use self::engine::Engine;
+pub use self::addresses::tunnel_address;
+pub(crate) use self::addresses::{RELAY_PREFIX_BITS, relay_subnet};
 use self::kernel::KernelTunnel;
-pub(crate) use self::key::{NodeKey, address_of};
+pub(crate) use self::key::NodeKey;
+use self::process::{ProcessControl, TunnelProcess};
+pub use self::setup::PeerEndpoints;
+pub(crate) use self::setup::{TunnelSetup, WantedPeer};
 use super::{SwarmSpec, Tunnel};
 use crate::error::NetError;
 use crate::host_namespace::HostNamespace;
 
-/// WireGuard's part of a packet over IPv4 and over IPv6, and VXLAN's over the tunnel's IPv6.
+/// WireGuard's part of a packet over IPv4 and over IPv6.
 const OVERHEAD_V4: u32 = 60;
 const OVERHEAD_V6: u32 = 80;
-const VXLAN_OVERHEAD: u32 = 70;
 /// What the tunnel's namespace is pinned to, beside those of containers.
 pub(crate) const TUNNEL_PIN: &str = "tunnel";
 
 /// The implementation that encrypts the packets.
 enum TunnelDriver {
     Kernel(KernelTunnel),
-    Userspace(Engine),
+    Process(TunnelProcess),
 }
-
-/// Another node at the other end of the tunnel.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct TunnelNode {
-    pub public_key: [u8; 32],
-    /// In the tunnel.
-    pub address: Ipv6Addr,
-    pub data_path_addr: IpAddr,
-}
-
-/// Other nodes by their ids.
-pub(crate) type TunnelNodes = BTreeMap<String, TunnelNode>;
 
 /// This node's end of the tunnel.
 pub(crate) struct WireGuard {
@@ -65,6 +53,9 @@ pub(crate) struct WireGuard {
     swarm: SwarmSpec,
     interface: String,
     pin: PathBuf,
+    /// `None` until it has been applied.
+    setup: Option<TunnelSetup>,
+    pub netns: Netns,
     /// In the tunnel's namespace. A VXLAN device that is made by it has its socket there.
     pub route: RouteSocket,
 }
@@ -73,7 +64,7 @@ pub(crate) struct WireGuard {
 struct TunnelPlace<'a> {
     interface: &'a str,
     /// Of the socket in the host's namespace.
-    port: u16,
+    address: SocketAddr,
     /// Of the device.
     netns: &'a Netns,
 }
@@ -86,7 +77,7 @@ impl std::fmt::Debug for WireGuard {
     }
 }
 
-fn wireguard_port(swarm: &SwarmSpec) -> u16 {
+pub(crate) fn wireguard_port(swarm: &SwarmSpec) -> u16 {
     swarm.data_path_port.wrapping_add(1)
 }
 
@@ -100,11 +91,11 @@ fn tunnel_mtu(swarm: &SwarmSpec, underlay: u32) -> u32 {
     underlay.saturating_sub(if v4 { OVERHEAD_V4 } else { OVERHEAD_V6 })
 }
 
-/// Where an encrypted network's VXLAN tunnels start.
+/// Where the VXLAN devices inside the tunnel start. The kernel chooses the source address that belongs to each path.
 pub(crate) fn tunnel(swarm: &SwarmSpec, underlay: u32) -> Tunnel {
     let mtu = tunnel_mtu(swarm, underlay).saturating_sub(VXLAN_OVERHEAD);
     Tunnel {
-        local: address_of(&swarm.node_id).into(),
+        local: Ipv6Addr::UNSPECIFIED.into(),
         port: vxlan_port(swarm),
         mtu,
         is_encrypted: true,
@@ -123,10 +114,10 @@ pub(crate) fn remove_old_rules(instance: &str, nft: &mut NftSocket) -> Result<()
 }
 
 impl WireGuard {
-    /// Makes the tunnel device and serves it, in a namespace that is pinned to this file.
+    /// Makes the tunnel device or takes it over, in a namespace that is pinned to this file.
     pub fn open(
         host: &mut HostNamespace,
-        runtime: &Handle,
+        control: &ProcessControl,
         key: &NodeKey,
         swarm: &SwarmSpec,
         pin: PathBuf,
@@ -142,74 +133,89 @@ impl WireGuard {
             }
             None => Netns::create(&pin, sockets)?,
         };
+        // A connection that was opened before the swarm's MTU fell has to find the smaller size by itself.
+        netns.run(|| sysctl("ipv4/tcp_mtu_probing", "1"))??;
         let place = TunnelPlace {
             interface: &interface,
-            port: wireguard_port(swarm),
+            address: SocketAddr::new(swarm.data_path_addr, wireguard_port(swarm)),
             netns: &netns,
         };
         let driver = match KernelTunnel::open(&place, key, &mut route, &mut host.route)? {
             Some(tunnel) => TunnelDriver::Kernel(tunnel),
-            None => TunnelDriver::Userspace(userspace(&place, runtime, key, swarm, &host.netns)?),
+            None => TunnelDriver::Process(TunnelProcess::open(control, &place, key, &host.netns)?),
         };
-        set_up(&interface, swarm, &mut route)?;
         Ok(WireGuard {
             driver,
             swarm: swarm.clone(),
             interface,
             pin,
+            setup: None,
+            netns,
             route,
         })
     }
 
-    /// Whether it still is this node's tunnel.
+    /// Whether it still is this node's tunnel, and works.
     pub fn serves(&self, swarm: &SwarmSpec) -> bool {
-        self.swarm == *swarm
+        self.swarm == *swarm && !self.is_lost()
     }
 
-    /// Exchanges packets with these nodes.
-    pub fn set_peers(&mut self, nodes: &TunnelNodes) -> Result<(), NetError> {
-        let port = wireguard_port(&self.swarm);
-        let peer = |node: &TunnelNode| {
-            let endpoint = SocketAddr::new(node.data_path_addr, port);
-            (node.address, (node.public_key, endpoint))
-        };
-        let wanted = nodes.values().map(peer).collect();
+    /// Whether its process has ended or hangs.
+    pub fn is_lost(&self) -> bool {
+        matches!(&self.driver, TunnelDriver::Process(process) if process.is_lost())
+    }
+
+    /// Sets the device's addresses and its peers. Sessions with peers that remain continue.
+    pub fn configure(&mut self, setup: TunnelSetup) -> Result<(), NetError> {
+        if self.setup.as_ref() == Some(&setup) {
+            return Ok(());
+        }
+        self.setup = None;
+        let failed = NetError::netlink(format!("set up tunnel device {}", self.interface));
+        device::configure(&self.interface, &self.swarm, &setup, &mut self.route).map_err(failed)?;
+        let forwards = if setup.is_relay { "1" } else { "0" };
+        self.netns
+            .run(|| sysctl("ipv6/conf/all/forwarding", forwards))??;
         match &mut self.driver {
-            TunnelDriver::Kernel(tunnel) => tunnel.set_peers(wanted),
-            TunnelDriver::Userspace(engine) => {
-                engine.set_peers(&wanted);
-                Ok(())
-            }
+            TunnelDriver::Kernel(tunnel) => tunnel.set_peers(&setup.peers)?,
+            TunnelDriver::Process(process) => process.set_peers(&setup.peers)?,
+        }
+        self.setup = Some(setup);
+        Ok(())
+    }
+
+    pub fn is_configured(&self) -> bool {
+        self.setup.is_some()
+    }
+
+    /// Tries to reach a peer at this endpoint.
+    pub fn reconnect(&mut self, address: Ipv6Addr, endpoint: SocketAddr) -> Result<(), NetError> {
+        match &mut self.driver {
+            TunnelDriver::Kernel(tunnel) => tunnel.reconnect(address, endpoint),
+            TunnelDriver::Process(process) => process.reconnect(address, endpoint),
         }
     }
 
-    pub fn close(mut self) -> Result<(), NetError> {
-        let removed = match self.driver {
-            // Its device goes with it.
-            TunnelDriver::Userspace(_) => Ok(()),
-            // This frees the port at once; the kernel destroys a namespace asynchronously.
-            TunnelDriver::Kernel(_) => remove_device(&self.interface, &mut self.route),
-        };
+    pub fn endpoints(&mut self) -> Result<PeerEndpoints, NetError> {
+        match &mut self.driver {
+            TunnelDriver::Kernel(tunnel) => tunnel.endpoints(),
+            TunnelDriver::Process(process) => process.endpoints(),
+        }
+    }
+
+    pub fn close(mut self, control: &ProcessControl) -> Result<(), NetError> {
+        control.stop();
+        // This frees the port at once; the kernel destroys a namespace asynchronously.
+        let removed = remove_device(&self.interface, &mut self.route);
         let unpinned = Netns::unpin(&self.pin);
         NetError::collect([removed, unpinned.map_err(NetError::from)])
     }
 
-    /// Whether the key can be replaced while packets pass. A device of the kernel has only one.
-    pub fn can_rotate_key(&self) -> bool {
-        matches!(self.driver, TunnelDriver::Userspace(_))
-    }
-
-    /// Begins to use a key. Nodes that do not know it yet keep using the earlier keys until those are retired.
-    pub fn add_key(&self, key: NodeKey) {
-        if let TunnelDriver::Userspace(engine) = &self.driver {
-            engine.add_key(key);
-        }
-    }
-
-    /// Refuses all keys of this node before the newest.
-    pub fn retire_keys(&self) {
-        if let TunnelDriver::Userspace(engine) = &self.driver {
-            engine.retire_keys();
+    /// The process, which can use two keys at a time. A device of the kernel has only one.
+    pub fn process(&self) -> Option<&TunnelProcess> {
+        match &self.driver {
+            TunnelDriver::Kernel(_) => None,
+            TunnelDriver::Process(process) => Some(process),
         }
     }
 }

@@ -1,5 +1,6 @@
 //! The CA and NodeCA services. They write requests into the store and read the answers from it.
 
+use skep_objects::{encryption::JOIN_METADATA, skep_v1::TunnelMode};
 use skep_objects::{
     ids::new_id,
     swarmkit::{
@@ -20,6 +21,7 @@ use tonic::{Request, Response, Status};
 use tracing::info;
 
 use super::tokens::role_of_token;
+use crate::encryption::{Encryption, UNSUPPORTED_NODE};
 use crate::{leader_part::LateStore, unlock::unlock_key};
 
 /// The largest signing request accepted. One for the largest usual key takes a tenth of this.
@@ -44,6 +46,8 @@ pub enum IssueError {
     /// The node was removed from the swarm.
     #[error("node {0} not found when attempting to renew certificate")]
     Removed(String),
+    #[error("{UNSUPPORTED_NODE}")]
+    LacksEncryption,
     #[error("CA server is still starting up")]
     Starting,
     /// The store refuses the request.
@@ -55,7 +59,9 @@ impl From<IssueError> for Status {
     fn from(error: IssueError) -> Self {
         let text = error.to_string();
         match error {
-            IssueError::Token | IssueError::Csr(_) => Status::invalid_argument(text),
+            IssueError::Token | IssueError::Csr(_) | IssueError::LacksEncryption => {
+                Status::invalid_argument(text)
+            }
             IssueError::Removed(_) => Status::not_found(text),
             IssueError::Starting => Status::aborted(text),
             IssueError::Store(_) => Status::unknown(text),
@@ -241,8 +247,17 @@ impl NodeCa for CaServer {
         request: Request<IssueNodeCertificateRequest>,
     ) -> Result<Response<IssueNodeCertificateResponse>, Status> {
         let caller = caller_of(&request)?;
+        let lacks_encryption = !request.metadata().contains_key(JOIN_METADATA);
         let request = request.into_inner();
-        let answer = self.write(|tx| issue(tx, &caller, &request)).await?;
+        let issued = self.write(|tx| {
+            // First, so that only a caller with a valid token learns of the encryption.
+            let answer = issue(tx, &caller, &request)?;
+            if lacks_encryption && Encryption::mode_in(tx) != TunnelMode::Off {
+                return Err(IssueError::LacksEncryption);
+            }
+            Ok(answer)
+        });
+        let answer = issued.await?;
         Ok(Response::new(answer))
     }
 

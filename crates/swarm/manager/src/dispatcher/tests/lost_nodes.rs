@@ -148,7 +148,7 @@ async fn a_new_leader_judges_only_a_minority_of_workers_whose_hosts_have_answere
         };
         tokio::select! {
             biased;
-            () = known.follow(&fixture.store, &*fixture.hosts) => {}
+            () = known.follow(&fixture.store, "leader", &*fixture.hosts) => {}
             () = first_term => {}
         }
         fixture.hosts.are_there.store(false, Ordering::Relaxed);

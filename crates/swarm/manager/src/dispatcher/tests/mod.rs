@@ -26,7 +26,7 @@ struct FakeHosts {
 
 #[skep_async_trait::async_trait]
 impl Hosts for FakeHosts {
-    async fn answers(&self, address: &str, within: Duration) -> bool {
+    async fn answers(&self, _node: &str, address: &str, within: Duration) -> bool {
         assert_eq!(address.trim_end_matches(":2377"), "10.0.0.7");
         let answers = self.are_there.load(Ordering::Relaxed);
         if !answers {

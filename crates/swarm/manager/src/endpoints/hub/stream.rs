@@ -94,6 +94,8 @@ impl Stream {
             addresses: dockerds.values().cloned().collect(),
         });
         EndpointsMessage {
+            // The server sets it.
+            requires_tunnel: false,
             sequence: self.sent,
             complete: std::mem::take(&mut self.fresh),
             networks,

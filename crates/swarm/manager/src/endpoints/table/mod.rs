@@ -335,7 +335,8 @@ fn engine_label<'a>(node: &'a Node, key: &str) -> Option<&'a str> {
 }
 
 /// The address at which a node receives packets of overlay networks.
-pub(crate) fn data_path_address(node: &Node) -> String {
+#[must_use]
+pub fn data_path_address(node: &Node) -> String {
     let told = engine_label(node, DATA_PATH_LABEL);
     let seen = node.status.as_ref().map(|status| status.addr.as_str());
     told.or(seen).unwrap_or_default().to_owned()
@@ -355,7 +356,9 @@ fn source_addresses(node: &Node) -> Vec<String> {
     known.map(str::to_owned).collect()
 }
 
-fn wireguard_key(node: &Node) -> Vec<u8> {
+/// The node's public key; empty if it has published none.
+#[must_use]
+pub fn wireguard_key(node: &Node) -> Vec<u8> {
     use base64::{Engine, engine::general_purpose::STANDARD};
     let label = engine_label(node, WIREGUARD_LABEL);
     label

@@ -26,20 +26,25 @@ const RAISE_MTU: &str = "full-size overlay packets are lost on this path, so con
 /// Everything in the reports; `name` gives a node's host name.
 pub(super) fn examine(answer: &ExamineResponse, name: &dyn Fn(&str) -> String) -> Vec<Finding> {
     let mut found = Vec::new();
+    // Then no port is tested here, and the nodes find their addresses and the MTU themselves.
+    let is_encrypted = answer.ports.is_empty();
     let behind_nat = behind_nat(answer);
     for (id, source) in &behind_nat {
         let text = format!(
             "its packets arrive from {source}, and none reach the address that it advertises"
         );
-        let advice =
-            format!("it is behind NAT: run skep swarm move --advertise-addr {source} there");
+        let advice = format!(
+            "it is behind NAT: run skep swarm update --encrypt, or forward its ports and run skep swarm move --advertise-addr {source} there"
+        );
         found.push(Finding::problem("addresses", &name(id), text, &advice));
     }
     for node in &answer.nodes {
         match (&node.report, node.attends) {
             (Some(report), _) => {
                 found.extend(examine_node(&name(&node.node_id), node, report));
-                found.extend(translated(&name(&node.node_id), node, answer));
+                found.extend(
+                    translated(&name(&node.node_id), node, answer).filter(|_| !is_encrypted),
+                );
                 found.extend(loss(&name(&node.node_id), report, name));
                 // Its advice to open a port would be wrong.
                 if behind_nat.is_empty() {
@@ -56,7 +61,9 @@ pub(super) fn examine(answer: &ExamineResponse, name: &dyn Fn(&str) -> String) -
             (None, false) => {}
         }
     }
-    found.extend(interfaces(answer, name));
+    if !is_encrypted {
+        found.extend(interfaces(answer, name));
+    }
     let mut has_dead_paths = false;
     for port in &answer.ports {
         let mut paths = ProbedPaths::of(answer, *port);

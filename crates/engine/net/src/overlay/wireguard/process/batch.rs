@@ -4,27 +4,27 @@
 //! packet, the largest cost of a tunnel in userspace.
 
 use std::io::{self, IoSlice, IoSliceMut};
-use std::net::{SocketAddr, SocketAddrV4, SocketAddrV6};
+use std::net::{SocketAddr, SocketAddrV4, SocketAddrV6, UdpSocket};
 use std::os::fd::AsRawFd;
 
 use nix::sys::socket::{
     ControlMessage, ControlMessageOwned, MsgFlags, SockaddrStorage, recvmsg, sendmsg, setsockopt,
     sockopt,
 };
-use tokio::io::Interest;
-use tokio::net::UdpSocket;
 
 /// What the kernel cuts one buffer into at most, and how long it may be.
 const SEGMENTS: usize = 64;
-const BYTES: usize = 60_000;
+const BYTES: usize = 65_000;
+/// A datagram is at most this much longer than its packet. A handshake in its place fits too.
+const MAX_OVERHEAD_BYTES: usize = 256;
 
 /// Datagrams that wait to be sent.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Batch {
-    bytes: Vec<u8>,
+    /// It has room for one packet of any size beyond `BYTES`.
+    buffer: Vec<u8>,
+    used: usize,
     datagrams: Vec<(SocketAddr, usize)>,
-    /// The kernel or the interface refused: they go one by one.
-    is_single: bool,
 }
 
 /// Consecutive datagrams to one address, all of one size but the last, which may be shorter.
@@ -36,35 +36,51 @@ struct DatagramRun {
     size: usize,
 }
 
+impl Default for Batch {
+    fn default() -> Self {
+        Self {
+            buffer: vec![0; 2 * BYTES],
+            used: 0,
+            datagrams: Vec::new(),
+        }
+    }
+}
+
 impl Batch {
-    pub fn push(&mut self, to: SocketAddr, datagram: &[u8]) {
-        self.bytes.extend_from_slice(datagram);
-        self.datagrams.push((to, datagram.len()));
+    /// Where the next datagram is to be written.
+    pub fn free_space(&mut self) -> &mut [u8] {
+        &mut self.buffer[self.used..]
     }
 
-    /// Whether it is time to send.
-    pub fn is_full(&self) -> bool {
-        self.datagrams.len() >= SEGMENTS || self.bytes.len() >= BYTES
+    /// Adds the datagram that was written there.
+    pub fn push(&mut self, to: SocketAddr, length: usize) {
+        self.used += length;
+        self.datagrams.push((to, length));
     }
 
-    /// Sends all datagrams. What is lost is sent again by the protocols inside the tunnel, as on any network.
-    pub async fn send(&mut self, socket: &UdpSocket) {
+    /// Whether it has to be sent before a packet of this length is added.
+    pub fn is_full(&self, next_length: usize) -> bool {
+        self.datagrams.len() >= SEGMENTS || self.used + next_length + MAX_OVERHEAD_BYTES > BYTES
+    }
+
+    pub fn send(&mut self, socket: &UdpSocket) {
         for run in runs(&self.datagrams) {
-            let bytes = &self.bytes[run.start..run.start + run.len];
-            if run.len > run.size && !self.is_single {
-                let sent = send_segmented(socket, bytes, run).await;
-                if sent.is_ok() {
-                    continue;
+            let bytes = &self.buffer[run.start..run.start + run.len];
+            // The kernel refuses to split a buffer into datagrams that need fragments, and so do some interfaces.
+            if run.len == run.size || send_segmented(socket, bytes, run).is_err() {
+                for datagram in bytes.chunks(run.size.max(1)) {
+                    send_datagram(socket, datagram, run.to);
                 }
-                self.is_single = true;
-            }
-            for datagram in bytes.chunks(run.size.max(1)) {
-                let _ = socket.send_to(datagram, run.to).await;
             }
         }
-        self.bytes.clear();
+        self.used = 0;
         self.datagrams.clear();
     }
+}
+
+/// It never waits, so that a slow path does not hold up the others. The protocols inside the tunnel repeat what is lost.
+pub(super) fn send_datagram(socket: &UdpSocket, datagram: &[u8], to: SocketAddr) {
+    let _ = rustix::net::sendto(socket, datagram, rustix::net::SendFlags::DONTWAIT, &to);
 }
 
 fn runs(datagrams: &[(SocketAddr, usize)]) -> Vec<DatagramRun> {
@@ -94,24 +110,19 @@ fn runs(datagrams: &[(SocketAddr, usize)]) -> Vec<DatagramRun> {
     runs
 }
 
-async fn send_segmented(socket: &UdpSocket, bytes: &[u8], run: DatagramRun) -> io::Result<usize> {
+fn send_segmented(socket: &UdpSocket, bytes: &[u8], run: DatagramRun) -> io::Result<usize> {
     let size = u16::try_from(run.size).map_err(io::Error::other)?;
     let to = SockaddrStorage::from(run.to);
-    let send = || {
-        let (slices, control) = (
-            [IoSlice::new(bytes)],
-            [ControlMessage::UdpGsoSegments(&size)],
-        );
-        let fd = socket.as_raw_fd();
-        Ok(sendmsg(
-            fd,
-            &slices,
-            &control,
-            MsgFlags::empty(),
-            Some(&to),
-        )?)
-    };
-    socket.async_io(Interest::WRITABLE, send).await
+    let slices = [IoSlice::new(bytes)];
+    let control = [ControlMessage::UdpGsoSegments(&size)];
+    let flags = MsgFlags::MSG_DONTWAIT;
+    Ok(sendmsg(
+        socket.as_raw_fd(),
+        &slices,
+        &control,
+        flags,
+        Some(&to),
+    )?)
 }
 
 /// Has the kernel join datagrams that come in; without that they come one by one.
@@ -129,24 +140,20 @@ pub(super) struct ReceivedBatch {
 }
 
 /// Takes datagrams of one sender.
-pub(super) async fn receive(socket: &UdpSocket, buffer: &mut [u8]) -> io::Result<ReceivedBatch> {
-    let take = || {
-        let mut slices = [IoSliceMut::new(buffer)];
-        let mut control = nix::cmsg_space!(i32);
-        let (fd, flags) = (socket.as_raw_fd(), MsgFlags::empty());
-        let message = recvmsg::<SockaddrStorage>(fd, &mut slices, Some(&mut control), flags)?;
-        let from = message.address.as_ref().and_then(address);
-        let from = from.ok_or_else(|| io::Error::other("a datagram without an IP address"))?;
-        let size = message.cmsgs()?.find_map(|control| match control {
-            ControlMessageOwned::UdpGroSegments(size) => usize::try_from(size).ok(),
-            _ => None,
-        });
-        let len = message.bytes;
-        let size = size.filter(|size| *size != 0).unwrap_or(len.max(1));
-        Ok(ReceivedBatch { len, size, from })
-    };
-    let mut take = take;
-    socket.async_io(Interest::READABLE, &mut take).await
+pub(super) fn receive(socket: &UdpSocket, buffer: &mut [u8]) -> io::Result<ReceivedBatch> {
+    let mut slices = [IoSliceMut::new(buffer)];
+    let mut control = nix::cmsg_space!(i32);
+    let (fd, flags) = (socket.as_raw_fd(), MsgFlags::empty());
+    let message = recvmsg::<SockaddrStorage>(fd, &mut slices, Some(&mut control), flags)?;
+    let from = message.address.as_ref().and_then(address);
+    let from = from.ok_or_else(|| io::Error::other("a datagram without an IP address"))?;
+    let size = message.cmsgs()?.find_map(|control| match control {
+        ControlMessageOwned::UdpGroSegments(size) => usize::try_from(size).ok(),
+        _ => None,
+    });
+    let len = message.bytes;
+    let size = size.filter(|size| *size != 0).unwrap_or(len.max(1));
+    Ok(ReceivedBatch { len, size, from })
 }
 
 fn address(storage: &SockaddrStorage) -> Option<SocketAddr> {
@@ -193,21 +200,22 @@ mod tests {
         );
     }
 
-    #[tokio::test]
-    async fn a_batch_arrives_whole() {
-        let near = UdpSocket::bind("127.0.0.1:0").await.unwrap();
-        let far = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    #[test]
+    fn a_batch_arrives_whole() {
+        let near = UdpSocket::bind("127.0.0.1:0").unwrap();
+        let far = UdpSocket::bind("127.0.0.1:0").unwrap();
         join_incoming(&far);
         let to = far.local_addr().unwrap();
         let mut batch = Batch::default();
         let sizes = [1000, 1000, 1000, 10, 500];
         for (n, size) in (0_u8..).zip(sizes) {
-            batch.push(to, &vec![n; size]);
+            batch.free_space()[..size].fill(n);
+            batch.push(to, size);
         }
-        batch.send(&near).await;
+        batch.send(&near);
         let (mut got, mut buffer) = (Vec::new(), vec![0; 65536]);
         while got.len() < sizes.len() {
-            let received = receive(&far, &mut buffer).await.unwrap();
+            let received = receive(&far, &mut buffer).unwrap();
             assert_eq!(received.from, near.local_addr().unwrap());
             for datagram in buffer[..received.len].chunks(received.size) {
                 got.push((datagram[0], datagram.len()));

@@ -4,15 +4,15 @@
 //! key. Packets are sent with the newest session that both sides have, and accepted from all of them.
 //! So no packet is lost during a change of keys, however long the nodes take to learn of it.
 
-use std::net::{Ipv6Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use boringtun::noise::{Packet, Tunn, TunnResult};
 use boringtun::x25519::PublicKey;
 use parking_lot::{Mutex, MutexGuard};
-use skep_netlink::wireguard::KEEPALIVE_SECONDS;
 
-use super::key::NodeKey;
+use crate::overlay::wireguard::key::NodeKey;
+use crate::overlay::wireguard::setup::WantedPeer;
 
 /// The age at which a session is not used to send any more: a little before WireGuard's "reject after".
 const SESSION_MAX_AGE: Duration = Duration::from_secs(170);
@@ -34,10 +34,6 @@ pub(super) fn number_of(receiver: u32) -> u32 {
 pub(super) struct Peer {
     /// The part of a session's index that names the node.
     pub number: u32,
-    /// The only source address that it may use in the tunnel.
-    pub address: Ipv6Addr,
-    /// The endpoint that the node advertises.
-    pub advertised: SocketAddr,
     /// The source of its last authenticated packet, which differs behind NAT.
     endpoint: Mutex<SocketAddr>,
     sessions: Mutex<Sessions>,
@@ -46,6 +42,10 @@ pub(super) struct Peer {
 struct Sessions {
     /// The key that the managers published last.
     published: [u8; 32],
+    /// The endpoint that the node advertises.
+    advertised: SocketAddr,
+    /// Zero for none.
+    keepalive_interval: Duration,
     /// The newest last.
     all: Vec<Session>,
     next: u32,
@@ -76,25 +76,19 @@ impl Session {
 }
 
 impl Peer {
-    pub fn new(
-        number: u32,
-        address: Ipv6Addr,
-        endpoint: SocketAddr,
-        key: &NodeKey,
-        theirs: [u8; 32],
-    ) -> Peer {
+    pub fn new(number: u32, settings: &WantedPeer, own: &NodeKey) -> Peer {
         let mut sessions = Sessions {
-            published: theirs,
+            published: settings.key,
+            advertised: settings.advertised,
+            keepalive_interval: Duration::ZERO,
             all: Vec::new(),
             next: 0,
             keepalive_due: Instant::now(),
         };
-        sessions.add(number, key, theirs, false);
+        sessions.add(number, own, settings.key, false);
         Peer {
             number,
-            address,
-            advertised: endpoint,
-            endpoint: Mutex::new(endpoint),
+            endpoint: Mutex::new(settings.advertised),
             sessions: Mutex::new(sessions),
         }
     }
@@ -126,12 +120,31 @@ impl Peer {
         keys
     }
 
-    /// Takes over the key that the managers published of the node.
-    pub fn learn(&self, key: &NodeKey, theirs: [u8; 32]) {
+    /// Takes over what the managers published of the node.
+    pub fn update(&self, settings: &WantedPeer, own: &NodeKey) {
         let mut sessions = self.sessions();
-        if sessions.published != theirs {
-            sessions.published = theirs;
-            sessions.add(self.number, key, theirs, true);
+        if sessions.published != settings.key {
+            sessions.published = settings.key;
+            sessions.add(self.number, own, settings.key, true);
+        }
+        if sessions.advertised != settings.advertised {
+            sessions.advertised = settings.advertised;
+            *self.endpoint.lock() = settings.advertised;
+        }
+        sessions.keepalive_interval = Duration::from_secs(settings.keepalive_seconds.into());
+    }
+
+    /// Begins a new handshake with the newest keys. The current session goes on meanwhile.
+    pub fn handshake<'a>(&self, own: &NodeKey, out: &'a mut [u8]) -> Option<&'a [u8]> {
+        let mut sessions = self.sessions_with(own);
+        match sessions
+            .all
+            .last_mut()?
+            .tunnel
+            .format_handshake_initiation(out, true)
+        {
+            TunnResult::WriteToNetwork(bytes) => Some(bytes),
+            _ => None,
         }
     }
 
@@ -162,8 +175,11 @@ impl Peer {
     ) -> Option<&'a [u8]> {
         let mut sessions = self.sessions_with(key);
         let is_ready = |s: &Session| s.age().is_some_and(|age| age < SESSION_MAX_AGE);
-        let last = sessions.all.len() - 1;
-        let chosen = sessions.all.iter().rposition(is_ready).unwrap_or(last);
+        // The usual single session needs no look at the clock.
+        let chosen = match sessions.all.len() - 1 {
+            0 => 0,
+            last => sessions.all.iter().rposition(is_ready).unwrap_or(last),
+        };
         match sessions.all[chosen].tunnel.encapsulate(packet, out) {
             TunnResult::WriteToNetwork(bytes) => Some(bytes),
             _ => None,
@@ -183,32 +199,39 @@ impl Peer {
             return TunnResult::Done;
         };
         let result = session.tunnel.decapsulate(Some(from.ip()), input, out);
-        // Only a data packet that is accepted proves its sender: a handshake may be answered with a cookie.
-        let is_data = matches!(
-            Tunn::parse_incoming_packet(input),
-            Ok(Packet::PacketData(_))
-        );
-        if is_data && !matches!(result, TunnResult::Err(_)) {
+        // A cookie proves nothing about the sender, and neither does a handshake that is answered with one.
+        let is_cookie = |bytes: &[u8]| {
+            matches!(
+                Tunn::parse_incoming_packet(bytes),
+                Ok(Packet::PacketCookieReply(_))
+            )
+        };
+        let is_authenticated = match &result {
+            TunnResult::Err(_) => false,
+            TunnResult::WriteToNetwork(answer) => !is_cookie(answer),
+            _ => !is_cookie(input),
+        };
+        if is_authenticated && !input.is_empty() {
             *self.endpoint.lock() = from;
         }
         result
     }
 
     /// Runs the sessions' timers and sends what is due.
-    pub fn tick(&self, key: &NodeKey, out: &mut [u8], mut send: impl FnMut(Vec<u8>)) {
+    pub fn tick(&self, key: &NodeKey, out: &mut [u8], send: impl Fn(&[u8])) {
         let mut sessions = self.sessions_with(key);
         for session in &mut sessions.all {
             let due = std::mem::take(&mut session.is_due);
             let first = due.then(|| session.tunnel.format_handshake_initiation(out, false));
             if let Some(TunnResult::WriteToNetwork(bytes)) = first {
-                send(bytes.to_vec());
+                send(bytes);
             }
             if let TunnResult::WriteToNetwork(bytes) = session.tunnel.update_timers(out) {
-                send(bytes.to_vec());
+                send(bytes);
             }
         }
         if let Some(bytes) = sessions.keepalive(out) {
-            send(bytes.to_vec());
+            send(bytes);
         }
         if sessions.all.last().is_some_and(Session::is_settled) {
             let older = sessions.all.len() - 1;
@@ -221,10 +244,10 @@ impl Sessions {
     /// An empty packet if one is due, or the handshake that must come first.
     fn keepalive<'a>(&mut self, out: &'a mut [u8]) -> Option<&'a [u8]> {
         let now = Instant::now();
-        if now < self.keepalive_due {
+        if self.keepalive_interval.is_zero() || now < self.keepalive_due {
             return None;
         }
-        self.keepalive_due = now + Duration::from_secs(KEEPALIVE_SECONDS.into());
+        self.keepalive_due = now + self.keepalive_interval;
         match self.all.last_mut()?.tunnel.encapsulate(&[], out) {
             TunnResult::WriteToNetwork(bytes) => Some(bytes),
             _ => None,

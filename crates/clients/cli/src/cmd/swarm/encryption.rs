@@ -1,0 +1,35 @@
+//! `--encrypt`, and the paths of a node in an encrypted swarm.
+
+use serde_json::json;
+use skep_client::Client;
+use skep_objects::encryption::{EncryptionState, EncryptionStatus};
+
+use crate::cmd::typed::get;
+use crate::error::CliError;
+
+/// Returns when all nodes have switched.
+pub(in crate::cmd) async fn switch(client: &Client, is_wanted: bool) -> Result<(), CliError> {
+    let switched = client
+        .post("/swarm/encryption", &json!({"Enabled": is_wanted}))
+        .await;
+    switched.map(drop).map_err(|error| match error.status {
+        Some(404) => CliError::new("--encrypt needs a daemon of skep 0.3 or later"),
+        _ => error,
+    })
+}
+
+/// The same for a swarm that has just been created.
+pub(in crate::cmd) async fn encrypt_new_swarm(client: &Client) -> Result<(), CliError> {
+    switch(client, true).await.map_err(|error| {
+        CliError::new(format!(
+            "the swarm was created, but is not encrypted: {}. Run `skep swarm update --encrypt` when that is mended",
+            error.reason()
+        ))
+    })
+}
+
+/// Has a node test its paths. `None` if the swarm is not encrypted, or the daemon cannot tell.
+pub(in crate::cmd) async fn paths_of(client: &Client, node_id: &str) -> Option<EncryptionStatus> {
+    let status: EncryptionStatus = get(client, &format!("/nodes/{node_id}/paths")).await.ok()?;
+    (status.state != EncryptionState::Off).then_some(status)
+}

@@ -1,0 +1,73 @@
+//! The record of whether the swarm is encrypted, and who may be a member then. The feature `encryption` changes it.
+
+use serde::{Deserialize, Serialize};
+use skep_objects::skep_v1::TunnelMode;
+use skep_store::View;
+use skep_store::records::{Json, NamedRecord, Record, UnreadableRecord};
+
+const NAME: &str = "encryption";
+
+/// Why dockerd and earlier releases are refused.
+pub(crate) const UNSUPPORTED_NODE: &str =
+    "this swarm is encrypted, which needs skep 0.3 or later on every node";
+
+/// The stored state. A swarm without the record is not encrypted.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Encryption {
+    pub stage: EncryptionStage,
+    /// Counts the changes of the stage.
+    pub step: u64,
+    /// The largest packet that fits all paths inside the tunnel.
+    pub mtu: u32,
+}
+
+/// The stages in the order in which a swarm goes through them. All nodes apply one before the next begins.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum EncryptionStage {
+    #[default]
+    Off,
+    /// The nodes open the tunnel and test its paths. If one fails, the swarm returns to `Off`.
+    TestingTunnel,
+    EnteringTunnel,
+    On,
+    /// The nodes test their paths outside the tunnel. If one fails, the swarm returns to `On`.
+    TestingPlain,
+    AcceptingPlain,
+    LeavingTunnel,
+}
+
+impl Record for Encryption {
+    const KIND: &str = "skep.encryption";
+    type Encoding = Json;
+}
+
+impl NamedRecord for Encryption {
+    fn name(&self) -> String {
+        NAME.to_owned()
+    }
+}
+
+impl Encryption {
+    pub fn load(view: &View) -> Result<Self, UnreadableRecord> {
+        Ok(Self::get(view, NAME)?.unwrap_or_default())
+    }
+
+    /// The nodes' mode. A record that cannot be read counts as encrypted.
+    pub(crate) fn mode_in(view: &View) -> TunnelMode {
+        Self::load(view).map_or(TunnelMode::Only, |record| record.stage.mode())
+    }
+}
+
+impl EncryptionStage {
+    /// What the nodes do in this stage.
+    #[must_use]
+    pub fn mode(self) -> TunnelMode {
+        match self {
+            Self::Off => TunnelMode::Off,
+            Self::TestingTunnel | Self::LeavingTunnel => TunnelMode::Accepting,
+            Self::EnteringTunnel | Self::AcceptingPlain => TunnelMode::Sending,
+            Self::On | Self::TestingPlain => TunnelMode::Only,
+        }
+    }
+}
