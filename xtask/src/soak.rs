@@ -28,7 +28,7 @@ pub fn run(args: &[String]) -> Result<()> {
         command.args(["--test", "daemons", "--", "--nocapture", "under_faults"]);
         command.arg("--test-threads=1");
         if old.is_some() {
-            command.arg("--skip=synchronous");
+            command.args(["--skip=synchronous", "--skip=encrypted"]);
         }
         command.envs(old.iter().map(|program| ("SKEP_OLD", program)));
         run_command(command.env("SKEP_SEED", seed).env("SKEP_STEPS", &steps))

@@ -15,6 +15,7 @@ mod csi;
 mod dashboard;
 mod drain;
 mod drivers;
+mod encryption;
 mod engine;
 mod engine_clients;
 mod golden;

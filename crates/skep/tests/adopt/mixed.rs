@@ -307,14 +307,17 @@ fn a_swarm_that_skep_has_created_returns_to_docker_once_nothing_is_in_the_way() 
              docker node update --availability pause {node}"
         ),
     );
+    swarm.skep(0, "swarm update --encrypt");
     let refused = swarm.adoption(0, &["--undo"]).output().unwrap();
     let said = String::from_utf8_lossy(&refused.stderr);
     for obstacle in [
+        "dockerd cannot be a node of an encrypted swarm",
         "IPv6 subnet of the network ingress",
         "container free could not join shared",
     ] {
         assert!(said.contains(obstacle), "{refused:?}");
     }
+    swarm.skep(0, "swarm update --encrypt=false");
     swarm.script(
         0,
         &format!(

@@ -22,8 +22,8 @@ mod topology;
 use std::time::{Instant, SystemTime};
 
 use schedule::{Action, Fault, Step};
-use site::Site;
 pub use site::program;
+use site::{Site, Variant};
 
 /// The schedule of CI. It has a failover, a restart of the daemon under Traefik, a killed proxy, a drain and a job.
 const SEED: u64 = 40_410;
@@ -63,15 +63,20 @@ impl Drop for Replay<'_> {
 
 #[test]
 fn the_guarantees_hold_under_faults() {
-    soak(false);
+    soak(Variant::Plain);
 }
 
 #[test]
 fn a_synchronous_volume_loses_nothing_under_faults() {
-    soak(true);
+    soak(Variant::Synchronous);
 }
 
-fn soak(is_synchronous: bool) {
+#[test]
+fn an_encrypted_swarm_shows_nothing_on_the_wire_under_faults() {
+    soak(Variant::Encrypted);
+}
+
+fn soak(variant: Variant) {
     let seed = seed();
     let count = variable("SKEP_STEPS").unwrap_or(STEPS);
     let steps = schedule::draw(seed, count, site::old_program().is_some());
@@ -83,7 +88,7 @@ fn soak(is_synchronous: bool) {
     };
     let begun = Instant::now();
     eprintln!("seed {seed}: starting the swarm and its workload");
-    let mut site = Site::start(is_synchronous);
+    let mut site = Site::start(variant);
     for step in &steps {
         replay.current += 1;
         let time = time::OffsetDateTime::now_utc().time();
@@ -96,6 +101,9 @@ fn soak(is_synchronous: bool) {
     site.remove_stacks();
     backups::check_all(&mut site);
     hygiene::check_nothing_is_left(&site);
+    if let Some(capture) = site.capture.take() {
+        capture.finish().assert_encrypted();
+    }
     eprintln!("seed {seed} passed in {:.0?}", begun.elapsed());
 }
 

@@ -52,9 +52,9 @@ pub fn spawn(command: &mut Command, log: &Path) -> ChildGuard {
 }
 
 /// The address of the clients' namespace in a host's lab.
-fn address_near(host: &Host) -> Ipv4Addr {
-    let [a, b, c, _] = host.address.octets();
-    Ipv4Addr::new(a, b, c, 100)
+pub fn address_near(host: &Host) -> Ipv4Addr {
+    // A LAN behind a router has the same third byte.
+    Ipv4Addr::new(198, 18, host.address.octets()[2], 100)
 }
 
 fn repository_at(address: Ipv4Addr) -> String {

@@ -20,6 +20,8 @@ use crate::soak::peers::Peers;
 use crate::soak::site::MANAGERS;
 use crate::soak::stack::{DOMAIN, WEB_PORT};
 
+/// Every request has it, so it shows on the wire if one is forwarded in plain text.
+pub const WIRE_MARKER: &str = "session=planted-marker";
 const REQUEST_PAUSE: Duration = Duration::from_millis(150);
 const CHANGE_PAUSE: Duration = Duration::from_millis(500);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
@@ -77,7 +79,9 @@ fn connect(address: Ipv4Addr, port: u16) -> Result<TcpStream> {
 }
 
 fn page(mut stream: impl Read + Write, domain: &str) -> Result<String> {
-    let request = format!("GET / HTTP/1.1\r\nHost: {domain}\r\nConnection: close\r\n\r\n");
+    let request = format!(
+        "GET / HTTP/1.1\r\nHost: {domain}\r\nCookie: {WIRE_MARKER}\r\nConnection: close\r\n\r\n"
+    );
     stream.write_all(request.as_bytes())?;
     let mut answer = String::new();
     stream.read_to_string(&mut answer)?;

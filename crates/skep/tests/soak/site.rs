@@ -6,21 +6,31 @@ use std::path::PathBuf;
 
 use serde_json::Value;
 use skep_testkit::database::{self, VOLUME, Writers};
-use skep_testkit::{ChildGuard, Cluster, Host, Output, eventually, images};
+use skep_testkit::{Capture, ChildGuard, Cluster, Host, Output, eventually, images};
 
 pub use crate::command_line::words;
 use crate::soak::hygiene::Usage;
 use crate::soak::local_data::{self, Databases};
 use crate::soak::peers::{self, Peers, run};
-use crate::soak::probes::Probes;
+use crate::soak::probes::{Probes, WIRE_MARKER};
 use crate::soak::schedule::{Client, Target};
 use crate::soak::stack::{self, Stack};
-use crate::soak::{backups, invariants};
+use crate::soak::{backups, invariants, topology};
 
 pub const MANAGERS: usize = 3;
 pub const HOSTS: usize = 6;
 /// The host with the volume plugin.
 pub const PLUGIN_HOST: usize = HOSTS - 1;
+
+/// What a run of the schedule differs in.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Variant {
+    Plain,
+    /// The replicated volume is synchronous.
+    Synchronous,
+    /// The swarm is encrypted, and a worker is behind NAT.
+    Encrypted,
+}
 
 /// Fields are dropped in order, and the cluster has to be the last.
 pub struct Site {
@@ -39,6 +49,8 @@ pub struct Site {
     /// Of each host: before the first deployment, and the lines of its log that were checked.
     pub baselines: Vec<Usage>,
     pub log_lines: [usize; HOSTS],
+    /// Of the traffic between the hosts of an encrypted swarm.
+    pub capture: Option<Capture>,
     pub cluster: Cluster,
 }
 
@@ -65,7 +77,7 @@ fn boot(host: &mut Host, _: &[&str]) -> anyhow::Result<()> {
             host.use_own_program()?;
         }
     }
-    crate::soak::topology::configure(host, crate::soak::seed());
+    topology::configure(host, crate::soak::seed());
     start_daemon(host);
     Ok(())
 }
@@ -86,12 +98,24 @@ pub fn get(host: &Host, path: &str) -> Result<Value, String> {
 }
 
 impl Site {
-    pub fn start(is_synchronous: bool) -> Self {
+    pub fn start(variant: Variant) -> Self {
+        let is_synchronous = variant == Variant::Synchronous;
+        if variant == Variant::Encrypted {
+            topology::use_nat();
+        }
         let cluster = Cluster::standard()
             .workers(HOSTS - MANAGERS)
             .started_by(boot);
         let cluster = cluster.start(program()).unwrap();
-        let peers = Peers::start(cluster.make_client().unwrap().0, &cluster.hosts[1]);
+        let (client, client_address) = cluster.make_client().unwrap();
+        let capture = (variant == Variant::Encrypted).then(|| {
+            topology::route_to_lan(&client, &cluster.hosts[0]);
+            cluster.hosts[0]
+                .skep(&["swarm", "update", "--encrypt"])
+                .ok();
+            Capture::start(&cluster, client_address, WIRE_MARKER)
+        });
+        let peers = Peers::start(client, &cluster.hosts[1]);
         let mut site = Self {
             probes: Probes::start(&cluster.hosts, &peers),
             writers: Writers::start(&cluster.hosts),
@@ -108,6 +132,7 @@ impl Site {
             backups: Vec::new(),
             baselines: cluster.hosts.iter().map(Usage::of).collect(),
             log_lines: [0; HOSTS],
+            capture,
             cluster,
         };
         let directory = site.peers.acme_directory();

@@ -1,14 +1,50 @@
 //! The network between the hosts. The seed chooses it.
 
 use std::process::Command;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use skep_testkit::Host;
+use skep_testkit::{Host, Nat, Router};
 
 use crate::soak::peers::run;
 use crate::soak::site::{old_program, words};
 
+/// The worker that is behind NAT in an encrypted swarm.
+const NAT_HOST: &str = "host5";
+
+/// Each test has its own process.
+static HAS_NAT: AtomicBool = AtomicBool::new(false);
+
+/// Call it before the hosts boot.
+pub fn use_nat() {
+    HAS_NAT.store(true, Ordering::Relaxed);
+}
+
+/// Lets the clients' namespace reach the host behind the router, which other hosts cannot.
+pub fn route_to_lan(client: &std::path::Path, host: &Host) {
+    let [a, b, c, _] = host.address.octets();
+    let route = format!("route add 192.168.{c}.0/24 via {a}.{b}.{c}.231");
+    run(skep_testkit::inside(client, "ip").args(words(&route)));
+}
+
+fn put_behind_nat(host: &mut Host) {
+    let router = Router::new(host, 1, Nat::RandomPorts);
+    router.connect(host);
+    router.take_port_of(host);
+    let client = crate::soak::peers::address_near(host);
+    router.run(&format!(
+        "nft insert rule ip router through ip saddr {client} accept"
+    ));
+}
+
 /// Configures a host's interface before its daemon starts.
-pub fn configure(host: &Host, seed: u64) {
+pub fn configure(host: &mut Host, seed: u64) {
+    if HAS_NAT.load(Ordering::Relaxed) && host.name == NAT_HOST {
+        // The router outlasts the host's power cuts.
+        if !host.address.is_private() {
+            put_behind_nat(host);
+        }
+        return;
+    }
     let ip = |line: &str| run(host.inside("ip").args(words(line)));
     // The earlier release needs the same MTU of 1500 everywhere.
     let set_mtu = |mtu: u32| {
