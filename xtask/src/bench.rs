@@ -16,6 +16,7 @@ const BENCHES: &[(&str, &str, &str, &str)] = &[
     ("peers", "skep-bench", "--bin", "peers"),
     ("stacks", "skep-bench", "--bin", "stacks"),
     ("scale", "skep-bench", "--bin", "scale"),
+    ("encryption", "skep-bench", "--bin", "encryption"),
     ("idle", "skep-bench", "--bin", "idle"),
     ("images", "skep-bench", "--bin", "images"),
     ("managers", "skep-bench", "--bin", "managers"),
@@ -61,6 +62,9 @@ pub fn run(names: &[String]) -> Result<()> {
     }
     if is_chosen("peers") {
         tools::install_peers()?;
+    }
+    if is_chosen("encryption") {
+        tools::install_tunnel_bench()?;
     }
     if is_chosen("move") {
         tools::install_rsync()?;

@@ -21,11 +21,12 @@ ufw allow 22/tcp; ufw --force enable
 echo "$KEY" >>/root/.ssh/authorized_keys
 systemctl start firewalld
 
-### a: three commands make a swarm
-skep swarm init ssh://root@192.0.2.1
+### a: three commands make an encrypted swarm
+skep swarm init --encrypt ssh://root@192.0.2.1
 skep node add --manager ssh://root@192.0.2.2
 skep node add --manager ssh://root@192.0.2.3
 [ "$(skep node ls | grep -c 'Ready.*\(Leader\|Reachable\)')" = 3 ]
+says "is encrypted, with an MTU of 1370" skep swarm doctor --all
 
 ### a: they can be repeated
 says "a manager already" skep swarm init ssh://root@192.0.2.1

@@ -228,6 +228,13 @@ fn run_step(server: &Server, step: &Step, lines: &str, told: &str) -> Result<Str
         println!("--- skep's log\n{}", String::from_utf8_lossy(&log.stdout));
         bail!("{}: {}", step.name, output.status);
     }
+    let printed = String::from_utf8_lossy(&output.stdout);
+    for figure in printed
+        .lines()
+        .filter_map(|line| line.strip_prefix("figure "))
+    {
+        println!("     {figure}");
+    }
     server
         .ssh()
         .ask("cat /run/told 2>/dev/null; rm -f /run/told")

@@ -68,6 +68,27 @@ pub fn install_rsync() -> Result<()> {
     })
 }
 
+/// Unpacks wireguard-go and two load generators, which only a benchmark uses. Call it after [`install`].
+pub fn install_tunnel_bench() -> Result<()> {
+    let packages = [
+        "wireguard-go",
+        "wireguard-tools",
+        "iperf3",
+        "libiperf0",
+        "libsctp1",
+        "wrk",
+        "libluajit-5.1-2",
+    ];
+    let archive = Archive {
+        release: "bookworm",
+        architectures: &[],
+    };
+    let _lock = lock()?;
+    step("tunnel-bench", &packages.join(" "), || {
+        namespace::within(|| archive.unpack(&packages, |_| false, &path("tunnel-bench")))
+    })
+}
+
 /// Installs Nomad and Podman, which only a benchmark uses. Call it after [`install`].
 pub fn install_peers() -> Result<()> {
     let packages = ["nomad==1.11.3", "podman==5.8.2"];
