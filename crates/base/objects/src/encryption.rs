@@ -103,6 +103,13 @@ impl TunnelPeer {
         seen.find(|seen| self.own_addresses().all(|own| own != *seen))
     }
 
+    /// Whether the data path addresses of the two nodes are both IPv4, or both IPv6.
+    #[must_use]
+    pub fn shares_family_with(&self, other: &Self) -> bool {
+        let is_ipv4 = |peer: &Self| peer.own_addresses().next().map(|own| own.is_ipv4());
+        is_ipv4(self) == is_ipv4(other)
+    }
+
     /// Whether packets between the two nodes pass a NAT, whose mapping expires without traffic.
     #[must_use]
     pub fn has_nat_towards(&self, other: &Self) -> bool {

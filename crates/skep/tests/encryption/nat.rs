@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use skep_testkit::speed_goal;
 
 use super::*;
+use crate::command_line;
 
 /// For another relay, and for a node with a new address.
 const RECOVERY_GOAL: Duration = Duration::from_secs(10);
@@ -41,6 +42,11 @@ fn a_worker_behind_nat_gets_images_and_volumes_and_serves_the_mesh() {
         let runs = runs.unwrap_or_default();
         (runs.lines().count() == 2).then_some(()).ok_or(runs)
     });
+    let refusal = command_line::docker(swarm.manager(), "node promote host4").refused();
+    assert!(
+        refusal.contains("Only a worker can be behind NAT"),
+        "{refusal}"
+    );
     swarm.await_quiet_doctor();
     capture.finish().assert_encrypted();
 }
@@ -56,6 +62,9 @@ fn two_nats_meet_and_nodes_behind_one_router_use_their_lan() {
         swarm.await_path(from, to, PathState::Direct);
     }
     swarm.assert_connected(&[0, 3, 4, 5]);
+    let refusal = command_line::skep(swarm.manager(), "swarm update --encrypt=false").refused();
+    let cause = "daemon: nothing was changed: nodes behind NAT need the tunnel, so remove host";
+    assert!(refusal.contains(cause), "{refusal}");
     let within_lan = swarm.fetcher(3, 4);
     home.run("ip link set wan down");
     within_lan().unwrap();

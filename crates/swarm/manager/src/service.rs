@@ -92,6 +92,11 @@ pub trait WriteHooks {
         Ok(())
     }
 
+    /// Runs before a client promotes the node with this id. An error refuses the request.
+    fn check_promotion(&self, _view: &View, _node: &str) -> Result<(), ControlError> {
+        Ok(())
+    }
+
     /// The secrets and configs that it reads because a label names them. They cannot be removed. Called on every manager.
     fn references(&self, _view: &View) -> Vec<Reference> {
         Vec::new()

@@ -72,6 +72,12 @@ impl Feature for EncryptionFeature {
         let asked = timeout(DOCTOR_TIMEOUT, status(daemon, "")).await;
         match asked.unwrap_or_else(|_| Err(ApiError::unavailable("the managers do not answer"))) {
             Ok(status) => findings(&status),
+            Err(error) if error.status == http::StatusCode::FORBIDDEN => vec![Finding::warning(
+                CHECK,
+                "swarm",
+                "the managers refuse this node, which has probably been removed",
+                "run `skep swarm leave` here, and join again",
+            )],
             Err(error) => vec![Finding::warning(
                 CHECK,
                 "swarm",
@@ -118,6 +124,7 @@ async fn switch(mut call: Call) -> Result<Response> {
             {
                 sleep(RETRY_PAUSE).await;
             }
+            Code::InvalidArgument => return Err(ApiError::invalid(status.message())),
             _ => return Err(status.into()),
         }
     }

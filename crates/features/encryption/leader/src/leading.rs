@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use parking_lot::Mutex;
 use skep_manager::support::{Encryption, EncryptionStage as Stage};
-use skep_objects::encryption::MAX_TUNNEL_MTU;
+use skep_objects::encryption::{MAX_TUNNEL_MTU, VXLAN_OVERHEAD};
 use skep_objects::skep_v1::{TunnelPeer, TunnelReport, TunnelSettings};
 use skep_store::records::{NamedRecord as _, Record as _, UnreadableRecord};
 use skep_store::{Event, Object, Store, TxError, View, Watch};
@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use tracing::info;
 
 use crate::members::{Reports, members};
-use crate::status::{Snapshot, summary};
+use crate::status::Snapshot;
 use crate::switch;
 
 /// How long the nodes may take to find their paths.
@@ -185,7 +185,8 @@ impl Leading {
         }
         match switch::stage_before_test(record.stage).filter(|_| is_test_over) {
             Some(before) => {
-                *self.failure.lock() = summary(&obstacles);
+                *self.failure.lock() =
+                    switch::test_failure(record.stage, &snapshot.members, &obstacles);
                 with_stage(&wanted, before)
             }
             None => wanted,
@@ -201,7 +202,8 @@ impl Leading {
             Ok(())
         });
         written.await?;
-        info!(state = ?wanted.stage, bytes = wanted.mtu, "the encryption of the swarm or its MTU has changed");
+        let bytes = wanted.mtu.saturating_sub(VXLAN_OVERHEAD);
+        info!(state = ?wanted.stage, bytes, "the encryption of the swarm or its MTU has changed");
         Ok(())
     }
 }

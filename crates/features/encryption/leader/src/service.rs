@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use skep_async_trait::async_trait;
-use skep_manager::support::{Encryption, EncryptionStage, LeaderPart};
+use skep_manager::support::{ControlError, Encryption, EncryptionStage, LeaderPart};
 use skep_manager::{Diagnostics, LeaderService, ReadHooks, Sessions, Term, WriteHooks};
 use skep_objects::problems::Problem;
 use skep_rpc::skep_v1::tunnels_server::TunnelsServer;
@@ -13,7 +13,9 @@ use skep_supervisor::{ServiceError, StatusHandle};
 use tonic::service::RoutesBuilder;
 
 use crate::leading::Leading;
+use crate::members::members;
 use crate::server::Server;
+use crate::status::unreachable_as_manager;
 
 #[derive(Debug)]
 pub(crate) struct EncryptionLeader(LeaderPart<Leading>);
@@ -54,7 +56,20 @@ impl LeaderService for EncryptionLeader {
     }
 }
 
-impl WriteHooks for EncryptionLeader {}
+impl WriteHooks for EncryptionLeader {
+    fn check_promotion(&self, view: &View, node: &str) -> Result<(), ControlError> {
+        let Ok(leading) = self.0.get() else {
+            return Ok(());
+        };
+        let members = members(view, &leading.reports.borrow());
+        match unreachable_as_manager(node, &members) {
+            Some(Problem { text, why, .. }) => Err(ControlError::Precondition(format!(
+                "{text}: {why}. Only a worker can be behind NAT"
+            ))),
+            None => Ok(()),
+        }
+    }
+}
 
 impl ReadHooks for EncryptionLeader {}
 

@@ -11,6 +11,7 @@ use crate::members::{Member, Members, name_of, with_tunnel};
 use crate::switch::{next_stage, obstacles};
 
 pub(crate) const CHECK: &str = "encryption";
+const OTHER_FAMILY: &str = "one node has an IPv4 data path address, and the other an IPv6 one";
 
 /// The state of the swarm at one moment.
 pub(crate) struct Snapshot {
@@ -39,11 +40,14 @@ impl Snapshot {
             }
         }
         paths.sort_by(|one, other| (&one.from, &one.to).cmp(&(&other.from, &other.to)));
+        let mut problems = self.problems();
+        // Only on request: the node that is down is a standing problem already.
+        problems.extend(self.outdated_nodes());
         EncryptionStatus {
             state,
             mtu: self.record.mtu.saturating_sub(VXLAN_OVERHEAD),
             paths,
-            problems: self.problems(),
+            problems,
         }
     }
 
@@ -74,6 +78,7 @@ impl Snapshot {
         let port = self.data_path_port + 1;
         match (from.router(), to.router()) {
             _ if to.is_down => "the node is down".to_owned(),
+            _ if !from.shares_family_with(to) => OTHER_FAMILY.to_owned(),
             (Some(one), Some(other)) if one != other => {
                 "both nodes are behind NAT, and their routers let no direct packets through"
                     .to_owned()
@@ -89,7 +94,9 @@ impl Snapshot {
         if self.record.stage == Stage::On {
             for (id, member) in with_tunnel(&self.members).filter(|(_, member)| member.is_ready) {
                 found.extend(self.unreachable_from(id, member));
-                found.extend(self.manager_behind_nat(id, member));
+                if member.peer.as_ref().is_some_and(|peer| peer.is_manager) {
+                    found.extend(unreachable_as_manager(id, &self.members));
+                }
             }
         }
         found
@@ -102,7 +109,7 @@ impl Snapshot {
             level: Level::Odd,
             check: CHECK.to_owned(),
             source: "switch".to_owned(),
-            text: "Encryption is being switched".to_owned(),
+            text: "Encryption is being switched, so traffic may be in plain text".to_owned(),
             why: summary(&waits_for),
             advice: "the switch continues when these nodes are back, or have been removed"
                 .to_owned(),
@@ -113,53 +120,72 @@ impl Snapshot {
     fn unreachable_from(&self, id: &str, member: &Member) -> Option<Problem> {
         let paths = member.report.as_ref()?.paths.iter();
         let failed = paths.filter(|(_, path)| path.state() == State::Unreachable);
-        let nodes = failed
+        let nodes: Vec<&Member> = failed
             .filter_map(|(other, _)| self.members.get(other))
-            .filter(|other| other.is_ready);
-        let names = list(nodes.map(|other| other.name.as_str()));
+            .filter(|other| other.is_ready)
+            .collect();
+        let names = list(nodes.iter().map(|other| other.name.as_str()));
+        let own = member.peer.as_ref()?;
+        let mut peers = nodes.iter().filter_map(|other| other.peer.as_ref());
+        let (why, advice) = if peers.all(|peer| peer.shares_family_with(own)) {
+            let port = self.data_path_port + 1;
+            (
+                "no packets pass, directly or through a manager",
+                format!("open {port}/udp on the managers, and let every node send to it"),
+            )
+        } else {
+            let advice = "let the node join again, with a --data-path-addr of the swarm's family";
+            (OTHER_FAMILY, advice.to_owned())
+        };
         (!names.is_empty()).then(|| Problem {
             check: CHECK.to_owned(),
             source: "paths".to_owned(),
             text: format!("{} does not reach {names}", member.name),
-            why: "no packets pass, directly or through a manager".to_owned(),
-            advice: format!(
-                "open {}/udp on the managers, and let every node send to it",
-                self.data_path_port + 1
-            ),
+            why: why.to_owned(),
+            advice,
             about: vec![Subject::new("nodes", id, &member.name)],
             ..Problem::default()
         })
     }
 
-    /// Raft and joining do not use the tunnel, so they do not get through a manager's NAT.
-    fn manager_behind_nat(&self, id: &str, member: &Member) -> Option<Problem> {
-        let manager = member.peer.as_ref().filter(|peer| peer.is_manager)?;
-        let router = manager.router()?;
-        let advertised = manager.node_addr.parse::<std::net::SocketAddr>().ok()?.ip();
-        let is_outside = |other: &&Member| {
-            other
-                .peer
-                .as_ref()
-                .is_some_and(|peer| peer.has_nat_towards(manager))
-        };
-        let outside = list(
-            self.members
-                .values()
-                .filter(is_outside)
-                .map(|other| other.name.as_str()),
-        );
-        (advertised != router && !outside.is_empty()).then(|| Problem {
+    /// A node that is down does not hear of a removal, while its tunnel and its tasks may still run.
+    fn outdated_nodes(&self) -> Option<Problem> {
+        let down = with_tunnel(&self.members).filter(|(_, member)| !member.is_ready);
+        let names = list(down.map(|(_, member)| member.name.as_str()));
+        (!names.is_empty()).then(|| Problem {
+            level: Level::Odd,
             check: CHECK.to_owned(),
-            source: "address".to_owned(),
-            text: format!("The manager {} has no address that {outside} can reach", member.name),
-            why: format!("it advertises {advertised}, and is behind NAT at {router}"),
-            advice: format!(
-                "demote it, or forward its ports and run `skep swarm move --advertise-addr {router}` there"
-            ),
-            about: vec![Subject::new("nodes", id, &member.name)],
+            source: "members".to_owned(),
+            text: format!("A node that is removed now may keep its access to {names}"),
+            why: "a node that is down keeps its last list of members".to_owned(),
+            advice: "start its daemon, or shut down its host".to_owned(),
             ..Problem::default()
         })
     }
+}
+
+/// Why this node cannot work as a manager: Raft and joining do not use the tunnel, so they do not get through its NAT.
+pub(crate) fn unreachable_as_manager(id: &str, members: &Members) -> Option<Problem> {
+    let member = members.get(id)?;
+    let peer = member.peer.as_ref()?;
+    let router = peer.router()?;
+    let advertised = peer.node_addr.parse::<std::net::SocketAddr>().ok()?.ip();
+    let outside = members.values().filter(|other| {
+        let other = other.peer.as_ref();
+        other.is_some_and(|other| other.has_nat_towards(peer))
+    });
+    let outside = list(outside.map(|other| other.name.as_str()));
+    (advertised != router && !outside.is_empty()).then(|| Problem {
+        check: CHECK.to_owned(),
+        source: "address".to_owned(),
+        text: format!("{} has no address that {outside} can reach", member.name),
+        why: format!("it advertises {advertised}, and is behind NAT at {router}"),
+        advice: format!(
+            "a manager needs one. Demote it, or forward its ports and run `skep swarm move --advertise-addr {router}` there"
+        ),
+        about: vec![Subject::new("nodes", id, &member.name)],
+        ..Problem::default()
+    })
 }
 
 /// The first lines of a list, in one.
@@ -243,9 +269,26 @@ mod tests {
         let mut members = swarm(&["m1", "m2"], 0);
         put_behind_nat(&mut members, "m2", "198.51.100.2");
         let problems = encrypted(members).problems();
-        assert_eq!(
-            problems[0].text,
-            "The manager m2 has no address that m1 can reach"
-        );
+        assert_eq!(problems[0].text, "m2 has no address that m1 can reach");
+    }
+
+    #[test]
+    fn a_node_of_another_address_family_is_named_as_such() {
+        let mut members = swarm(&["m", "a"], 0);
+        let odd = members.get_mut("a").unwrap().peer.as_mut().unwrap();
+        odd.addresses = vec!["2001:db8::2".to_owned()];
+        let paths = &mut report_of(&mut members, "a").paths;
+        paths.get_mut("m").unwrap().set_state(State::Unreachable);
+        let status = encrypted(members).status(Some("a"));
+        assert_eq!(status.paths[0].reason, OTHER_FAMILY);
+        assert_eq!(status.problems[0].why, OTHER_FAMILY);
+    }
+
+    #[test]
+    fn the_doctor_names_the_nodes_that_would_not_hear_of_a_removal() {
+        let mut members = swarm(&["m", "a"], 0);
+        members.get_mut("a").unwrap().is_ready = false;
+        let problems = encrypted(members).status(None).problems;
+        assert!(problems[0].text.ends_with("may keep its access to a"));
     }
 }

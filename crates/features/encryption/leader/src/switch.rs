@@ -6,6 +6,7 @@ use skep_objects::problems::list;
 use skep_objects::skep_v1::{TunnelReport, tunnel_path::State};
 
 use crate::members::{Member, Members, name_of, with_tunnel};
+use crate::status::summary;
 
 /// The stage that a request for this state leads to, or why it is refused.
 pub(crate) fn requested(stage: Stage, is_wanted: bool, members: &Members) -> Result<Stage, String> {
@@ -91,6 +92,19 @@ pub(crate) fn obstacles(record: &Encryption, members: &Members, port: u32) -> Ve
         );
     }
     found
+}
+
+/// Why a test has failed. Nodes behind NAT fail many plain paths, so they are named first.
+pub(crate) fn test_failure(stage: Stage, members: &Members, obstacles: &[String]) -> String {
+    let is_behind_nat = |member: &&Member| member.peer.iter().any(|peer| peer.router().is_some());
+    let behind_nat = members.values().filter(is_behind_nat);
+    let names = list(behind_nat.map(|member| member.name.as_str()));
+    let paths = summary(obstacles);
+    if stage == Stage::TestingPlain && !names.is_empty() {
+        format!("nodes behind NAT need the tunnel, so remove {names} first ({paths})")
+    } else {
+        paths
+    }
 }
 
 fn failed_tunnel_paths(

@@ -20,7 +20,7 @@ use super::{
     members::{Member, Members},
     replicated_volume,
 };
-use crate::ca::expiry::certificate_expiry;
+use crate::{ca::expiry::certificate_expiry, service::LeaderServices};
 
 type Answer<T> = Result<T, ControlError>;
 
@@ -57,6 +57,7 @@ pub fn list(
 pub fn update(
     tx: &mut Tx,
     members: &dyn Members,
+    features: &LeaderServices,
     request: UpdateNodeRequest,
 ) -> Answer<UpdateNodeResponse> {
     let (Some(version), Some(spec)) = (request.node_version, request.spec) else {
@@ -72,6 +73,11 @@ pub fn update(
         .map_or(NodeRole::Worker, NodeSpec::desired_role);
     if was == NodeRole::Manager && spec.desired_role() == NodeRole::Worker {
         may_demote(tx, members, &node)?;
+    }
+    if was == NodeRole::Worker && spec.desired_role() == NodeRole::Manager {
+        for feature in features.iter() {
+            feature.check_promotion(tx, &node.id)?;
+        }
     }
     let mut changed = Node::clone(&node);
     changed.spec = Some(spec);

@@ -197,7 +197,7 @@ control_api! {
     list_nodes(ListNodesRequest) -> ListNodesResponse =
         |s, asked| answer(node::list(&s.store.get()?.view(), &*s.members, asked));
     update_node(UpdateNodeRequest) -> UpdateNodeResponse =
-        |s, asked| s.write(|tx| node::update(tx, &*s.members, asked)).await;
+        |s, asked| s.write(|tx| node::update(tx, &*s.members, &s.services, asked)).await;
     remove_node(RemoveNodeRequest) -> RemoveNodeResponse =
         |s, asked| s.write(|tx| node::remove(tx, &*s.members, &asked)).await;
 
