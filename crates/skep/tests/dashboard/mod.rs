@@ -121,6 +121,17 @@ fn a_user_runs_a_swarm_in_a_browser() {
     stacks::stack(&browser, &site);
     drain(&browser, manager, worker);
     releases::history_and_rollback(&browser, &site);
+    paths(&browser, manager, worker);
+}
+
+/// The page of a node shows its paths once the swarm is encrypted.
+fn paths(browser: &Browser, manager: &Host, worker: &Host) {
+    let id = worker.docker(&["info", "-f", "{{.Swarm.NodeID}}"]).ok();
+    browser.run("location.hash = `#/nodes/${arguments[0]}/paths`", &[&id]);
+    browser.see("Traffic between nodes is not encrypted.");
+    manager.skep(&["swarm", "update", "--encrypt"]).ok();
+    browser.see("Traffic between nodes is encrypted. The MTU is 1");
+    browser.see("direct");
 }
 
 #[test]

@@ -14,6 +14,7 @@ use crate::released::{RELEASES, tar};
 const NEWEST_RELEASE: &str = "e76a3f7f";
 /// The kinds that were added since. The next release has to record them.
 const UNRELEASED: &[&str] = &[
+    "skep.encryption",
     "skep.notice",
     "skep.pending-lookup",
     "skep.stack",

@@ -19,8 +19,8 @@ use tonic::{Request, Response, Status};
 
 use crate::leading::{Checks, Leading, Table, snapshot, with_stage};
 use crate::members::{Reports, with_tunnel};
-use crate::status::{Snapshot, summary};
-use crate::switch;
+use crate::status::Snapshot;
+use crate::switch::{self, summary};
 
 /// How long a client waits for a switch. It continues afterwards.
 const SWITCH_TIMEOUT: Duration = Duration::from_secs(60);

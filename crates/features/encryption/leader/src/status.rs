@@ -8,7 +8,7 @@ use skep_objects::problems::{Level, Problem, Subject, list};
 use skep_objects::skep_v1::{TunnelPath, TunnelPeer, tunnel_path::State};
 
 use crate::members::{Member, Members, name_of, with_tunnel};
-use crate::switch::{next_stage, obstacles};
+use crate::switch::{next_stage, obstacles, summary};
 
 pub(crate) const CHECK: &str = "encryption";
 const OTHER_FAMILY: &str = "one node has an IPv4 data path address, and the other an IPv6 one";
@@ -186,16 +186,6 @@ pub(crate) fn unreachable_as_manager(id: &str, members: &Members) -> Option<Prob
         about: vec![Subject::new("nodes", id, &member.name)],
         ..Problem::default()
     })
-}
-
-/// The first lines of a list, in one.
-pub(crate) fn summary(lines: &[String]) -> String {
-    const MAX_LINES: usize = 8;
-    let shown = lines[..lines.len().min(MAX_LINES)].join("; ");
-    match lines.len().saturating_sub(MAX_LINES) {
-        0 => shown,
-        more => format!("{shown}; and {more} more"),
-    }
 }
 
 #[cfg(test)]

@@ -6,7 +6,6 @@ use skep_objects::problems::list;
 use skep_objects::skep_v1::{TunnelReport, tunnel_path::State};
 
 use crate::members::{Member, Members, name_of, with_tunnel};
-use crate::status::summary;
 
 /// The stage that a request for this state leads to, or why it is refused.
 pub(crate) fn requested(stage: Stage, is_wanted: bool, members: &Members) -> Result<Stage, String> {
@@ -92,6 +91,16 @@ pub(crate) fn obstacles(record: &Encryption, members: &Members, port: u32) -> Ve
         );
     }
     found
+}
+
+/// The first lines of a list, in one.
+pub(crate) fn summary(lines: &[String]) -> String {
+    const MAX_LINES: usize = 8;
+    let shown = lines[..lines.len().min(MAX_LINES)].join("; ");
+    match lines.len().saturating_sub(MAX_LINES) {
+        0 => shown,
+        more => format!("{shown}; and {more} more"),
+    }
 }
 
 /// Why a test has failed. Nodes behind NAT fail many plain paths, so they are named first.

@@ -37,6 +37,8 @@ fn cpu_percent(period: Duration) -> f64 {
 
 fn measure_idle(nodes: usize, period: Duration) -> Result<()> {
     let settle = || std::thread::sleep(period / 4);
+    // The kernel is still removing the hosts of the measurement before.
+    settle();
     let empty = cpu_percent(period / 8);
     let cluster = Cluster::managers(MANAGERS)
         .workers(nodes - MANAGERS)
