@@ -21,14 +21,21 @@ const NAT_KEEPALIVE_SECONDS: u16 = 10;
 pub(super) fn load(path: &Path) -> Option<TunnelPlan> {
     let decoded = match std::fs::read(path) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return None,
-        read => {
-            read.and_then(|bytes| TunnelPlan::decode(&bytes[..]).map_err(std::io::Error::other))
-        }
+        read => read.and_then(|bytes| decode(&bytes)),
     };
     Some(decoded.unwrap_or_else(|error| {
         tracing::warn!(%error, path = %path.display(), "reading the plan of the tunnel failed: overlay networks wait for the managers");
         TunnelPlan::without_peers()
     }))
+}
+
+/// An empty file is valid protobuf, but every stored plan has its settings.
+fn decode(bytes: &[u8]) -> std::io::Result<TunnelPlan> {
+    let plan = TunnelPlan::decode(bytes).map_err(std::io::Error::other)?;
+    match plan.settings {
+        Some(_) => Ok(plan),
+        None => Err(std::io::Error::other("the file has no settings")),
+    }
 }
 
 pub(crate) fn store(path: &Path, plan: &TunnelPlan) -> Result<(), NetError> {
@@ -94,7 +101,7 @@ pub(super) fn setup(plan: &TunnelPlan, own_id: &str, port: u16) -> TunnelSetup {
 
 #[cfg(test)]
 mod tests {
-    use skep_objects::skep_v1::TunnelPeer;
+    use skep_objects::skep_v1::{TunnelPeer, TunnelSettings};
 
     use super::*;
 
@@ -152,7 +159,15 @@ mod tests {
         assert_eq!(load(&path), None);
         store(&path, &plan(&["m1"])).unwrap();
         assert_eq!(load(&path), Some(plan(&["m1"])));
-        std::fs::write(&path, [0xff; 3]).unwrap();
-        assert_eq!(load(&path).unwrap().mode(), TunnelMode::Only);
+        for damaged in [&[0xff; 3][..], &[0; 8], &[]] {
+            std::fs::write(&path, damaged).unwrap();
+            assert_eq!(load(&path).unwrap().mode(), TunnelMode::Only);
+        }
+        let unencrypted = TunnelPlan {
+            settings: Some(TunnelSettings::default()),
+            ..TunnelPlan::default()
+        };
+        store(&path, &unencrypted).unwrap();
+        assert_eq!(load(&path).unwrap().mode(), TunnelMode::Off);
     }
 }
