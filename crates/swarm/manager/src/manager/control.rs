@@ -14,6 +14,7 @@ use skep_rpc::{Leader, LeaderLink as _, swarmkit::control_server::Control};
 use skep_store::CommitError;
 use tonic::{Code, Request, Response, Status};
 
+use super::own_writes::await_applied;
 use crate::{control::ControlServer, metrics::Counters, raft::Quorum};
 
 /// The service's name in the protocol.
@@ -200,13 +201,23 @@ fn method_of(request: &'static str) -> &'static str {
     request.strip_suffix("Request").unwrap_or(request)
 }
 
+/// `awaits FIELD` answers only when this manager's own store has the object in that field of the response. Services do
+/// without: they are written in large numbers, and requests read them from the leader.
 macro_rules! forward {
-    ($($method:ident($request:ident) -> $response:ident;)*) => {
+    ($($method:ident($request:ident) -> $response:ident $(awaits $field:ident)?;)*) => {
         impl Control for ForwardingControl {
             $(fn $method(&self, request: Request<$request>) -> BoxFuture<'_, Answer<$response>> {
                 let method = method_of(stringify!($request));
                 let here: AnswerHere<$request, $response> = |here, request| here.$method(request);
-                self.forward(method, request.into_inner(), here)
+                let answer = self.forward(method, request.into_inner(), here);
+                $(let answer = Box::pin(async move {
+                    let response = answer.await?;
+                    if let (Some(store), Some(written)) = (self.quorum.store(), &response.get_ref().$field) {
+                        await_applied(store, written).await;
+                    }
+                    Ok(response)
+                });)?
+                answer
             })*
         }
     };
@@ -215,7 +226,7 @@ macro_rules! forward {
 forward! {
     get_node(GetNodeRequest) -> GetNodeResponse;
     list_nodes(ListNodesRequest) -> ListNodesResponse;
-    update_node(UpdateNodeRequest) -> UpdateNodeResponse;
+    update_node(UpdateNodeRequest) -> UpdateNodeResponse awaits node;
     remove_node(RemoveNodeRequest) -> RemoveNodeResponse;
     get_task(GetTaskRequest) -> GetTaskResponse;
     list_tasks(ListTasksRequest) -> ListTasksResponse;
@@ -232,24 +243,24 @@ forward! {
     remove_network(RemoveNetworkRequest) -> RemoveNetworkResponse;
     get_cluster(GetClusterRequest) -> GetClusterResponse;
     list_clusters(ListClustersRequest) -> ListClustersResponse;
-    update_cluster(UpdateClusterRequest) -> UpdateClusterResponse;
+    update_cluster(UpdateClusterRequest) -> UpdateClusterResponse awaits cluster;
     get_secret(GetSecretRequest) -> GetSecretResponse;
-    update_secret(UpdateSecretRequest) -> UpdateSecretResponse;
+    update_secret(UpdateSecretRequest) -> UpdateSecretResponse awaits secret;
     list_secrets(ListSecretsRequest) -> ListSecretsResponse;
-    create_secret(CreateSecretRequest) -> CreateSecretResponse;
+    create_secret(CreateSecretRequest) -> CreateSecretResponse awaits secret;
     remove_secret(RemoveSecretRequest) -> RemoveSecretResponse;
     get_config(GetConfigRequest) -> GetConfigResponse;
-    update_config(UpdateConfigRequest) -> UpdateConfigResponse;
+    update_config(UpdateConfigRequest) -> UpdateConfigResponse awaits config;
     list_configs(ListConfigsRequest) -> ListConfigsResponse;
-    create_config(CreateConfigRequest) -> CreateConfigResponse;
+    create_config(CreateConfigRequest) -> CreateConfigResponse awaits config;
     remove_config(RemoveConfigRequest) -> RemoveConfigResponse;
     get_extension(GetExtensionRequest) -> GetExtensionResponse;
     create_extension(CreateExtensionRequest) -> CreateExtensionResponse;
     remove_extension(RemoveExtensionRequest) -> RemoveExtensionResponse;
     get_resource(GetResourceRequest) -> GetResourceResponse;
-    update_resource(UpdateResourceRequest) -> UpdateResourceResponse;
+    update_resource(UpdateResourceRequest) -> UpdateResourceResponse awaits resource;
     list_resources(ListResourcesRequest) -> ListResourcesResponse;
-    create_resource(CreateResourceRequest) -> CreateResourceResponse;
+    create_resource(CreateResourceRequest) -> CreateResourceResponse awaits resource;
     remove_resource(RemoveResourceRequest) -> RemoveResourceResponse;
     create_volume(CreateVolumeRequest) -> CreateVolumeResponse;
     get_volume(GetVolumeRequest) -> GetVolumeResponse;

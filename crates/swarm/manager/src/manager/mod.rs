@@ -11,6 +11,7 @@
 mod config;
 mod control;
 mod leadership;
+mod own_writes;
 mod server;
 mod stall;
 mod trust;
