@@ -10,11 +10,15 @@ use crate::tools;
 
 const DASHBOARD: &str = "crates/clients/dashboard/assets";
 /// The shell scripts that set servers up, and upgrade them.
-const SCRIPTS: [&str; 4] = [
+const SCRIPTS: [&str; 8] = [
     "packaging/files/download.sh",
     "packaging/files/get.sh",
     "crates/clients/cli/src/cmd/servers/setup.sh",
     "crates/base/client/src/upgrade/upgrade.sh",
+    "crates/features/backup/node/src/database/mariadb.sh",
+    "crates/features/backup/node/src/database/postgres.sh",
+    "crates/features/backup/node/src/database/redis.sh",
+    "crates/features/backup/node/src/database/sqlite.sh",
 ];
 
 /// `cargo xtask check`: also runs clippy by itself, and rustdoc.

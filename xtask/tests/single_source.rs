@@ -26,9 +26,11 @@ const NOT_LABELS: &[&str] = &[
     // Tags of restic snapshots.
     "skep.image=",
     "skep.incomplete",
+    "skep.load=",
     "skep.local=",
     "skep.manual",
     "skep.replicated=",
+    "skep.volume=",
     "skep.with=",
     // A field of build cache manifests, and the domain of the fallback certificate.
     "skep.cache.v1",

@@ -12,12 +12,15 @@ use anyhow::Result;
 const SSH: &str = r#"[ "$1" != -G ] || exec echo "serveraliveinterval ${ALIVE_INTERVAL:-0}"
 case $* in *ControlPath*) ;; *) echo call >>"$0.unshared" ;; esac
 while [ "$1" != -- ]; do shift; done
-host=$(dirname "$0")/../$2
+export host=$(dirname "$0")/../$2
 echo "$2" >>"$0.log"
 [ "$(wc -l <"$0.log")" -gt "${DROPPED_LOGINS:-0}" ] || { echo kex_exchange_identification: Connection reset by peer >&2; exit 255; }
 [ "$2" != "${SLOW_HOST:-}" ] || sleep 5
 shift 2
 exec sh -c "$(printf %s "$*" | sed "s|/run/skep/skep.sock|$host/skep.sock|g; s|/var/lib/skep|$host/data|g; s|/run/systemd/system|/|; s|cat /proc/.PPID/comm|echo ${SSH_SERVER:-sshd}|")""#;
+
+/// Renames the host in its daemon's UTS namespace. It always succeeds, because the set-up would otherwise rename this machine.
+const HOSTNAMECTL: &str = r#"nsenter --uts --target "$(cat "$host/skep.pid")" sh -c 'echo "$0" >/proc/sys/kernel/hostname' "$2"; true"#;
 
 /// Writes the programs to a folder of the lab. Returns the line of a shell script that puts them on the search path.
 ///
@@ -35,6 +38,7 @@ pub fn install(lab: &Path, skep: &Path) -> Result<String> {
             "[ $1 != show ] || echo ${MAIN_PID:-1}; [ $1 != is-active ]",
         ),
         ("ufw", "false"),
+        ("hostnamectl", HOSTNAMECTL),
     ] {
         fs::write(dir.join(name), format!("#!/bin/sh\n{script}\n"))?;
         fs::set_permissions(dir.join(name), fs::Permissions::from_mode(0o755))?;

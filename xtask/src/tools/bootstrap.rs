@@ -14,7 +14,7 @@ pub const PACKAGES: [&str; 7] = [
     "iproute2 nftables iptables conntrack e2fsprogs mount procps fuse3 curl openssl git xz-utils bzip2 zstd",
     "ca-certificates netbase tzdata openssh-client openssh-sftp-server python3-venv gcc libc6-dev",
     // The contents of images.
-    "busybox-static nginx-light postgresql mariadb-server-core mariadb-client-core",
+    "busybox-static nginx-light postgresql mariadb-server-core mariadb-client redis-server sqlite3",
     // Container tools.
     "docker.io runc docker-compose docker-registry skopeo",
     // Other peers: a load balancer, metrics, backups, a name server and an ACME CA.

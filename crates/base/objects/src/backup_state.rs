@@ -47,4 +47,7 @@ pub struct State {
     pub deployed: Deployed,
     /// The last run, if another node has made it.
     pub run: Option<Run>,
+    /// The ids of the backups that releases need for a rollback.
+    #[serde(default)]
+    pub of_releases: Vec<String>,
 }

@@ -23,6 +23,8 @@ pub enum Capability {
     Operations,
     /// Updates that wait on the leader for a slow registry.
     PendingLookups,
+    /// Dumps, the replacement of lost nodes, and rollbacks with data.
+    Recovery,
     /// Releases of stacks.
     Releases,
     /// The `skep.http.*` labels that restrict access to a route.
@@ -37,7 +39,7 @@ pub enum Capability {
     Upgrade,
 }
 
-const NAMES: [(Capability, &str); 13] = [
+const NAMES: [(Capability, &str); 14] = [
     (Capability::AddedSubnets, "added-subnets"),
     (Capability::BoundPorts, "bound-ports"),
     (Capability::Compose, "compose"),
@@ -45,6 +47,7 @@ const NAMES: [(Capability, &str); 13] = [
     (Capability::LocalData, "local-data"),
     (Capability::Operations, "operations"),
     (Capability::PendingLookups, "pending-lookups"),
+    (Capability::Recovery, "recovery"),
     (Capability::Releases, "releases"),
     (Capability::RouteProtections, "route-protections"),
     (Capability::ScheduleLimits, "schedule-limits"),
@@ -88,6 +91,7 @@ impl Capability {
             | Self::Encryption
             | Self::LocalData
             | Self::PendingLookups
+            | Self::Recovery
             | Self::Releases
             | Self::ScheduleLimits
             | Self::Stacks

@@ -83,6 +83,7 @@ pub use strategy::Strategy;
 pub use task_row::TaskRow;
 pub use text::Text;
 
+pub mod recovery;
 pub mod reference;
 
 /// The version of Docker Engine whose API and behaviour skep answers with; clients decide by it what

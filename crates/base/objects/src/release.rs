@@ -117,6 +117,9 @@ pub struct RollbackRequest {
     pub notify: bool,
     /// The stack keeps the current versions of its secrets.
     pub keep_secrets: bool,
+    /// The volumes return to the backups that were made before the releases that are undone.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub data: bool,
 }
 
 /// The answer to a release, a check or a rollback.

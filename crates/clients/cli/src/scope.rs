@@ -16,7 +16,9 @@ pub(crate) fn of(path: &str, matches: &Matches) -> Scope {
             | "dashboard" | "login" | "search",
             _,
         )
-        | ("volume", "promote" | "update" | "backups" | "backup check") => Scope::Swarm,
+        | ("volume", "promote" | "update" | "backups" | "backup check" | "test-restore") => {
+            Scope::Swarm
+        }
         // They read, or add what the whole swarm can use. A network holds no data.
         ("inspect" | "version", _)
         | (_, "ls" | "inspect" | "info" | "events" | "df" | "history" | "logs" | "stats" | "top")

@@ -50,6 +50,16 @@ export const placeOf = (volume) => (isReplicated(volume) ? "replicated" : nodeNa
 /** @param {any} volume @param {string} kind */
 const backupButton = (volume, kind) => operatorButton("Back up", () => openBackup(volume), { kind });
 
+/**
+ * The result of a restore test, and how long it took.
+ * @param {any} test
+ */
+function testState(test) {
+  if (!test) return h("span", { class: "quiet" }, "none");
+  const result = test.Error ? badge("bad", "did not pass") : badge("good", `passed in ${test.Seconds}s`);
+  return h("span", { title: dateText(parseTime(test.Time)) }, result);
+}
+
 export function backupsView() {
   const { answers, volumes } = allVolumes();
   const isAnonymous = (/** @type {any} */ volume) => /^[\da-f]{64}$/.test(volume.Name) && !volume.Status?.Backup;
@@ -73,6 +83,7 @@ export function backupsView() {
         },
         { name: "Destination", width: "2fr", wide: true, cell: (row) => backupStatus(row).To },
         { name: "Last backup", width: "9rem", by: (row) => parseTime(backupStatus(row).Last?.Time), cell: backupState },
+        { name: "Restore test", width: "9rem", wide: true, cell: (row) => testState(backupStatus(row).LastTest) },
         { name: "Next", width: "7rem", wide: true, cell: (row) => timeElement(parseTime(backupStatus(row).Next)) },
         { name: "", width: "5.5rem", cell: (row) => backupButton(row, "small plain") },
       ],
@@ -110,6 +121,8 @@ export function volumeBackupsView(name, node) {
         ["Destination", status.To],
         ["Retention", status.Keep ?? "keep all"],
         ["Last backup", backupState(volume)],
+        ["Warning", status.Warning],
+        ["Last restore test", testState(status.LastTest)],
         ["Next backup", timeElement(parseTime(status.Next))],
         ["Last check", timeElement(parseTime(status.LastCheck))],
       ]),

@@ -70,6 +70,10 @@ export const BACKUP_SECRET_LABEL = "skep.backup.secret";
 export const BACKUP_KEEP_LABEL = "skep.backup.keep";
 export const BACKUP_BEFORE_LABEL = "skep.backup.before";
 export const BACKUP_AFTER_LABEL = "skep.backup.after";
+export const BACKUP_DUMP_LABEL = "skep.backup.dump";
+export const BACKUP_LOAD_LABEL = "skep.backup.load";
+export const BACKUP_TEST_LABEL = "skep.backup.test";
+export const BACKUP_BEFORE_DEPLOY_LABEL = "skep.backup.before-deploy";
 export const SWARM_BACKUP_LABEL = "skep.swarm-backup";
 export const SWARM_BACKUP_TO_LABEL = "skep.swarm-backup.to";
 export const SWARM_BACKUP_SECRET_LABEL = "skep.swarm-backup.secret";
@@ -198,5 +202,25 @@ export const BACKUP_SETTINGS = [
     label: "skep.backup.after",
     flag: "",
     help: "A command to run in the container after each backup",
+  },
+  {
+    label: "skep.backup.dump",
+    flag: "",
+    help: "Back up a dump instead of the files: postgres, mariadb, redis, sqlite, or a command that writes one",
+  },
+  {
+    label: "skep.backup.load",
+    flag: "",
+    help: "The preset or command that loads the dump of a command",
+  },
+  {
+    label: "skep.backup.test",
+    flag: "",
+    help: "Test a restore each week: true, or the preset or command that checks the restored data",
+  },
+  {
+    label: "skep.backup.before-deploy",
+    flag: "",
+    help: "Make a backup before a release that runs a hook, or changes the image of the volume's service",
   },
 ];

@@ -42,14 +42,13 @@ export function backupState(volume) {
 }
 
 /**
- * A manager forwards requests for a replicated volume to its current primary.
- * @param {any} volume @param {string} action
+ * A manager forwards the request: for a replicated volume to its current primary. It adds what loads a dump.
+ * @param {any} volume @param {string} action @param {Record<string, string>} [query]
  */
-function send(volume, action) {
-  const engine = isReplicated(volume) ? "" : enginePath(volume.node);
-  return postWithProgress(`${engine}/volumes/${encodeURIComponent(volume.Name)}/${action}`).finally(() =>
-    invalidate("/volumes"),
-  );
+function send(volume, action, query = {}) {
+  const node = !isReplicated(volume) && enginePath(volume.node) ? volume.node : "";
+  const path = `/volumes/${encodeURIComponent(volume.Name)}/${action}?${new URLSearchParams({ ...query, node })}`;
+  return postWithProgress(path).finally(() => invalidate("/volumes"));
 }
 
 /** @param {any} volume with its `node` */
@@ -61,7 +60,9 @@ export function openBackup(volume) {
       effects(
         `The backup is stored in ${backupStatus(volume).To ?? "the node's default destination"}.`,
         "The volume stays in use.",
-        volume.Driver !== "skep" && "There is no snapshot, so the backup of a running database can be corrupt.",
+        volume.Driver !== "skep" &&
+          !backupStatus(volume).Last?.Load &&
+          "There is no snapshot, so without a dump the backup of a running database can be corrupt.",
       ),
       progressLine(),
     ],
@@ -101,7 +102,7 @@ export function openRestore(volume, backup) {
       return `skep volume restore ${words.map(shellQuote).join(" ")}`;
     },
     act: async () => {
-      await send(volume, `restore?${new URLSearchParams({ moment: backup.ID, path: ui.path })}`);
+      await send(volume, "restore", { moment: backup.ID, path: ui.path });
       return `${volume.Name} restored.`;
     },
   });

@@ -31,6 +31,7 @@ pub mod compression;
 mod config;
 mod download;
 mod error;
+mod exact_archive;
 mod fetch;
 mod find;
 #[doc(hidden)]

@@ -178,7 +178,7 @@ impl Images {
         self.load_layers(staged, (&config, &decoded), &layers, progress)
     }
 
-    fn load_layers(
+    pub(super) fn load_layers(
         &self,
         staged: &StagedArchive,
         (config, decoded): (&[u8], &ImageConfig),

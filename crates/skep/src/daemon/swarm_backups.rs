@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use skep_async_trait::async_trait;
-use skep_backup::{SwarmHistory, Target};
+use skep_backup::{SwarmHistory, SwarmState, Target};
 use skep_backup_leader::{Daemon, Repository, Stored};
 use skep_restic::Credentials;
 
@@ -16,16 +16,18 @@ const START_POLL_INTERVAL: Duration = Duration::from_millis(200);
 #[async_trait]
 impl Daemon for OwnProgram {
     async fn back_up(&self, to: &Repository) -> Result<Stored, String> {
-        let (api, key) = (started(self).await, skep_rpc::Kek::generate().to_string());
-        let (file, _) = api.swarm.backup(&key).await.map_err(|it| it.to_string())?;
+        let api = started(self).await;
+        let state = SwarmState::of(&api.swarm).await;
+        let state = state.map_err(|it| it.to_string())?;
         let made = api
             .backups
-            .store_swarm(&file, &key, target(to)?, Some(history(to)));
+            .store_swarm(state, target(to)?, Some(history(to)));
         let made = made.await.map_err(|it| it.to_string())?;
         Ok(Stored {
             id: made.backup.id,
             repository: made.repository,
             earlier: made.earlier,
+            warning: made.warning,
         })
     }
 

@@ -62,6 +62,10 @@ impl skep_backup::BackupHost for BackupHost {
         })
     }
 
+    fn executor(&self) -> Arc<dyn skep_backup::Executor> {
+        Arc::clone(self.swarm.executor())
+    }
+
     fn set_last_backups(&self, all: Vec<LastBackup>) {
         self.facts.last_backups.store(Arc::new(all));
     }

@@ -1,11 +1,16 @@
 //! Backups of volumes, from end to end: hosts of a lab, a bucket that they share, and the real restic.
 
 mod damage;
+mod disasters;
+mod dumps;
+mod files;
 mod manual;
 mod policy;
 mod rebuild;
+mod releases;
 mod replicated;
 mod retention;
+mod shop;
 mod swarm;
 
 use std::fs;
@@ -242,7 +247,7 @@ fn labels_have_volumes_backed_up_with_commands_around_it() {
     eventually("the status says why there is no backup", || {
         let status = status(host, "data");
         let error = status["Error"].as_str().unwrap_or_default();
-        match error.contains("the command before the backup failed: it ended with code 1") {
+        match error.contains("the command before the backup failed in db: it ended with code 1") {
             true => Ok(()),
             false => Err(status.to_string()),
         }

@@ -25,6 +25,8 @@ fn an_operator_sets_up_and_restores_a_stateful_service_by_forms_alone() {
     create_service(&browser, &site.image);
     let backed_up = served_lines(follower, 1);
     back_up(&browser);
+    follower.skep(&["volume", "test-restore", "orders"]).ok();
+    browser.see("passed in");
     change_schedule(&browser);
     let later = served_lines(follower, 2);
     restore(&browser);

@@ -23,7 +23,7 @@ use skep_testkit::{Cluster, Host, Output, eventually, images};
 const PROGRAM: &str = env!("CARGO_BIN_EXE_skep");
 
 /// Runs a line of bash, in the folder that services mount as `/out`, with both command lines talking to this host.
-fn sh(host: &Host, line: &str) -> Output {
+pub(crate) fn sh(host: &Host, line: &str) -> Output {
     let out = host.dir.with_file_name("out");
     fs::create_dir_all(&out).unwrap();
     let script = format!(
@@ -36,11 +36,11 @@ fn sh(host: &Host, line: &str) -> Output {
 }
 
 #[track_caller]
-fn assert_has(text: &str, part: &str) {
+pub(crate) fn assert_has(text: &str, part: &str) {
     assert!(text.contains(part), "no {part:?} in:\n{text}");
 }
 
-fn await_text(host: &Host, line: &str, part: &str) {
+pub(crate) fn await_text(host: &Host, line: &str, part: &str) {
     eventually(&format!("`{line}` prints {part:?}"), || {
         std::thread::sleep(std::time::Duration::from_millis(200));
         let output = sh(host, line);

@@ -3,24 +3,11 @@
 
 use std::fs::{self, File};
 
-use skep_testkit::{Bucket, ChildGuard, Host, Lab, LabSpec, database, images, ssh};
+use skep_testkit::{Bucket, ChildGuard, Host, Lab, LabSpec, database, ssh};
 
 use super::{PROGRAM, assert_has, await_text, sh};
 
 const TUTORIAL: &str = include_str!("../../../../docs/manual/tutorial.md");
-
-/// Sets the password, and requires it over TCP, as the image `postgres` does.
-const POSTGRES: &str = r#"#!/bin/sh -e
-export PGDATA=/var/lib/postgresql/data
-nobody='/usr/bin/setpriv --reuid 65534 --regid 65534 --clear-groups'
-if [ ! -e $PGDATA/PG_VERSION ]; then
-  chown 65534 $PGDATA
-  echo "$POSTGRES_PASSWORD" >/tmp/password
-  $nobody initdb -U postgres --pwfile /tmp/password -A trust --locale C --no-sync
-  echo 'host all all all scram-sha-256' >>$PGDATA/pg_hba.conf
-fi
-exec $nobody postgres -h '*' -k /tmp -c dynamic_shared_memory_type=sysv
-"#;
 
 const WEBHOOK: &str = "
 import http.server
@@ -32,13 +19,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
 http.server.HTTPServer(('', 8099), Handler).serve_forever()";
 
 fn import_images(host: &Host) {
-    let files = [("start", POSTGRES), ("bin/apt-get", "#!/bin/sh\n")];
-    let archive = images::scripts(&files).unwrap();
-    let programs = database::programs().unwrap();
-    let env = format!("ENV PATH={}:/bin:/usr/bin PGHOST=/tmp", programs.display());
     for name in ["postgres:17", "debian:12-slim"] {
-        let import = ["import", "-c", &env, "-c", "CMD [\"/start\"]", "-", name];
-        host.docker_with_input(&import, &archive).ok();
+        database::stand_ins::import(host, name).unwrap();
     }
 }
 
@@ -86,15 +68,17 @@ fn the_commands_of_the_tutorial_work() {
     run_next("secret create");
     run_next("Dockerfile");
     assert_has(&run_next("stack deploy"), "Visit 1");
-    assert_has(&run_next("volume backups"), "complete");
-    let restored = "skep volume restore --from shop_data --path dump.sql copy $BUCKET >/dev/null
-        skep run --rm -v copy:/copy debian:12-slim cat /copy/dump.sql";
-    let credentials = "set -a; . ./backup.env";
-    let dump = sh(first, &format!("{settings}\n{credentials}\n{restored}")).ok();
+    assert_has(&run_next("volume backups"), "complete, test passed");
+    let restored = "skep volume restore --from shop_data --path .skep-dump copy >/dev/null
+        skep run --rm -v copy:/copy debian:12-slim cat /copy/.skep-dump";
+    let dump = sh(first, &format!("{settings}\n{restored}")).ok();
     assert_has(&dump, "COPY public.visits (id) FROM stdin;\n1\n");
+    let listed = "set -a; . ./swarm-backup.env; skep volume backups $BUCKET/swarm";
+    await_text(first, &format!("{settings}\n{listed}"), "_swarm");
     run_next("--webhook");
     await_text(first, "cat ../alerts", "broken");
     run_next("service rm");
     assert_has(&run_next("stack rollback"), "Visit 2");
+    assert_has(&run_next("rollback --data"), "Visit 3");
     assert_eq!(blocks.next(), None);
 }

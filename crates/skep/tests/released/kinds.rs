@@ -15,6 +15,8 @@ const NEWEST_RELEASE: &str = "e76a3f7f";
 /// The kinds that were added since. The next release has to record them.
 const UNRELEASED: &[&str] = &[
     "skep.encryption",
+    "skep.kept-backups",
+    "skep.node-replacement",
     "skep.notice",
     "skep.pending-lookup",
     "skep.stack",

@@ -11,7 +11,7 @@ mod invariants;
 mod local_data;
 mod operations;
 mod outages;
-mod peers;
+pub(crate) mod peers;
 mod probes;
 mod releases;
 mod schedule;

@@ -158,7 +158,7 @@ impl Peers {
     }
 }
 
-fn start_bucket(namespace: &Path, dir: &Path) -> ChildGuard {
+pub(crate) fn start_bucket(namespace: &Path, dir: &Path) -> ChildGuard {
     fs::create_dir_all(dir.join("minio/backups")).unwrap();
     let mut minio = inside(namespace, &conda_program("minio").to_string_lossy());
     minio.args(["server", "--quiet"]).arg(dir.join("minio"));

@@ -33,6 +33,16 @@ impl std::fmt::Debug for Dependencies {
 }
 
 impl Dependencies {
+    /// For a task that no manager has assigned.
+    #[must_use]
+    pub fn of(secrets: Vec<Secret>, configs: Vec<Config>) -> Self {
+        let secrets = secrets.into_iter().map(Item::Secret);
+        let items = secrets.chain(configs.into_iter().map(Item::Config));
+        let all = Self::default();
+        all.apply(true, items.map(|item| (item, true)).collect());
+        all
+    }
+
     fn lock(&self) -> MutexGuard<'_, DependencySets> {
         self.inner.lock()
     }

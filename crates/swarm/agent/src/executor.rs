@@ -8,6 +8,7 @@ use std::sync::Arc;
 use futures::Stream;
 use skep_async_trait::async_trait;
 use skep_csi_node::NodeVolumes;
+use skep_engine::CreateContainer;
 use skep_objects::skep_v1::{EndpointsMessage, NetworkEndpoints};
 use skep_objects::swarmkit::{
     ContainerStatus, EncryptionKey, LogMessage, LogSubscriptionOptions, Node, NodeDescription,
@@ -107,6 +108,19 @@ pub trait Executor: Send + Sync + 'static {
     async fn provide_image(&self, _image: &str, _auth: &str) -> Result<(), TaskError> {
         Ok(())
     }
+
+    /// The container that a task would get, with its image and files on this node. The task is not run. The files stay until
+    /// [`Self::release_files`].
+    async fn container_for(
+        &self,
+        _task: &Task,
+        _dependencies: &Dependencies,
+    ) -> Result<CreateContainer, TaskError> {
+        Err(TaskError::Fatal("this node runs no containers".to_owned()))
+    }
+
+    /// Removes the files that [`Self::container_for`] has copied for a task.
+    fn release_files(&self, _task_id: &str) {}
 
     /// Applies endpoint tables. Returns when the kernel has them.
     async fn apply_endpoints(&self, message: &EndpointsMessage) -> Result<(), TaskError>;

@@ -19,6 +19,7 @@ mod endpoints;
 mod engines;
 mod founding;
 mod image_records;
+mod kept_backups;
 mod leader;
 mod leader_part;
 mod logbroker;
@@ -86,6 +87,7 @@ pub mod support {
     pub use crate::endpoints::{data_path_address, exposed_port, wireguard_key};
     pub use crate::engines::Engines;
     pub use crate::image_records::{HeldBackImages, KeptImages, hold_back_image, keep_images};
+    pub use crate::kept_backups::KeptBackups;
     pub use crate::leader_part::LeaderPart;
     pub use crate::named::{AuthPorts, is_routed_by_domain, labels, labels_of_swarm, readers};
     pub use crate::node_change::affects_tasks;
@@ -112,6 +114,7 @@ pub mod local_data {
     pub use crate::data_location::doubt::{is_in_doubt, is_rival};
     pub use crate::data_location::inventory::{Inventory, NodeVolume, PathSearch};
     pub use crate::data_location::left_behind::warnings as left_behind_warnings;
+    pub use crate::data_location::lost_node::Replacement;
     pub use crate::data_location::mounts::{DataUse, storage_of_volume};
     pub use crate::data_location::names::{argument_for, describe, hostname, is_group, is_path};
     pub use crate::data_location::search::{is_namesake, may_turn_up, tasks_with};

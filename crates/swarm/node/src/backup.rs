@@ -1,10 +1,15 @@
 //! Writes a swarm's state to a backup and restores it, and fetches the credentials and policies of volume backups.
 
+use std::sync::Arc;
+
+use skep_agent::Executor;
 use skep_manager::backup::{self, Header, Restoration};
 use skep_objects::api::swarm::InitRequest;
+use skep_objects::recovery::LostNode;
 use skep_rpc::Kek;
 use skep_rpc::skep_v1::backup_secrets_client::BackupSecretsClient;
 use skep_rpc::skep_v1::backup_states_client::BackupStatesClient;
+use skep_store::View;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 use tonic::Status;
@@ -68,17 +73,35 @@ impl SwarmNode {
         Ok((file, made))
     }
 
-    /// Creates a swarm with this node as its only manager from a backup. Returns the node's id.
+    /// Returns an encrypted backup of the swarm, and the new key that opens it.
+    pub async fn backup_with_new_key(&self) -> Result<(Vec<u8>, String), SwarmError> {
+        let key = Kek::generate().to_string();
+        Ok((self.backup(&key).await?.0, key))
+    }
+
+    /// The swarm in a backup. Nothing is restored.
+    pub async fn preview_backup(file: &[u8], key: &str) -> Result<View, SwarmError> {
+        let (_, snapshot) = backup::open(file, &parse(key)?)?;
+        Ok(Restoration::preview(snapshot).await?)
+    }
+
+    /// What runs this node's tasks.
+    pub fn executor(&self) -> &Arc<dyn Executor> {
+        &self.inner.config.executor
+    }
+
+    /// Creates a swarm with this node as its only manager from a backup, without the `lost` nodes. Returns the node's id.
     pub async fn restore(
         &self,
         file: &[u8],
         key: &str,
         request: InitRequest,
+        lost: Vec<LostNode>,
     ) -> Result<String, SwarmError> {
         let _change = self.inner.change.lock().await;
         self.refuse_member()?;
         let (header, snapshot) = backup::open(file, &parse(key)?)?;
-        let restoration = Restoration::prepare(snapshot)?;
+        let restoration = Restoration::prepare(snapshot, lost)?;
         let mut asked = request::init(&self.inner.config, &request)?;
         asked.new_cluster.root_cert = restoration.root_cert().to_vec();
         asked.new_cluster.root_key = restoration.root_key().to_vec();

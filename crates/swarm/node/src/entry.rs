@@ -62,7 +62,8 @@ impl SwarmNode {
         self.enter(settings, entry, SwarmError::JoinTimeout).await
     }
 
-    pub(crate) fn refuse_member(&self) -> Result<(), SwarmError> {
+    /// Fails if this node is in a swarm.
+    pub fn refuse_member(&self) -> Result<(), SwarmError> {
         match &*self.membership() {
             MembershipState::Inactive => Ok(()),
             MembershipState::Locked => Err(SwarmError::Locked),

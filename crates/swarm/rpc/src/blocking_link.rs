@@ -134,7 +134,13 @@ fn wait<T>(
 impl Read for BlockingLink {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let read = self.stream.read(buffer);
-        wait(&self.runtime, &self.stop, self.timeout, read)
+        wait(&self.runtime, &self.stop, self.timeout, read).map_err(|error| match error.kind() {
+            // The TLS library's own text is a link to its documentation.
+            kind @ io::ErrorKind::UnexpectedEof => {
+                io::Error::new(kind, "the other node has closed the connection")
+            }
+            _ => error,
+        })
     }
 }
 

@@ -3,6 +3,7 @@
 //! The container mounts this machine's programs read-only, because building an image would take longer than a test.
 
 mod client;
+pub mod stand_ins;
 mod writers;
 
 use std::collections::BTreeSet;

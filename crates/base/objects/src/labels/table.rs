@@ -179,6 +179,14 @@ table! {
             "A command to run in the container before each backup";
         BACKUP_AFTER_LABEL = "skep.backup.after", [Volume], any, "", "",
             "A command to run in the container after each backup";
+        BACKUP_DUMP_LABEL = "skep.backup.dump", [Volume], any, "", "",
+            "Back up a dump instead of the files: `postgres`, `mariadb`, `redis`, `sqlite`, or a command that writes one";
+        BACKUP_LOAD_LABEL = "skep.backup.load", [Volume], any, "", "",
+            "The preset or command that loads the dump of a command";
+        BACKUP_TEST_LABEL = "skep.backup.test", [Volume], any, "", "",
+            "Test a restore each week: `true`, or the preset or command that checks the restored data";
+        BACKUP_BEFORE_DEPLOY_LABEL = "skep.backup.before-deploy", [Volume], boolean, "", "",
+            "Make a backup before a release that runs a hook, or changes the image of the volume's service";
     }
     "Swarm backups", "swarm-backup.md#scheduled-backups" {
         SWARM_BACKUP_LABEL = "skep.swarm-backup", [Swarm], schedule, "backup", "",
@@ -238,7 +246,7 @@ table! {
         SET_ASIDE_LABEL = "skep.set-aside", [Volume], any, "", "",
             "The volume has former content of the replicated volume, or was replaced by the move, with this id";
         INCOMING_LABEL = "skep.incoming", [Volume], any, "", "",
-            "The volume is an incomplete copy for the move with this id, and is removed if that fails";
+            "The volume is an incomplete copy for a restore, or for the move with this id, and is removed if that fails";
         IMAGE_VOLUME_LABEL = "skep.image-volume", [Volume], any, "", "",
             "A Compose service mounts the volume because its image declares a `VOLUME`";
         ADOPT_DRAINED_LABEL = "skep.adopt.drained", [Node], any, "", "",

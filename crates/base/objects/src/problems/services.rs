@@ -100,10 +100,13 @@ pub(super) fn problem(
         let why = match task.way_out.as_str() {
             "" => format!(
                 "a task waits for {node}, which is down: no other node can run it, or {LOST_AFTER_LABEL} is set. \
-                 To give up that task: docker node update --availability drain {node}"
+                 If the server is lost: skep node replace {node} ssh://HOST"
             ),
             way_out => {
-                format!("a task waits for {node}, which has its data and is down. {way_out}")
+                format!(
+                    "a task waits for {node}, which has its data and is down. If the server is lost: \
+                     skep node replace {node} ssh://HOST. {way_out}"
+                )
             }
         };
         return found(Level::Bad, lacks, &why, 0);

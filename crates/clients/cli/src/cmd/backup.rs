@@ -12,7 +12,8 @@ use skep_client::{escape, full, url};
 use skep_files::{Durability, NewFile};
 
 use super::objects::text;
-use super::volume::post_with_credentials;
+use super::repository::post_with_credentials;
+use super::servers;
 use crate::context::Context;
 use crate::error::CliError;
 use crate::grammar::{Arity, Command, Matches};
@@ -34,19 +35,23 @@ pub(super) const COMMANDS: &[Command] = &[
     Command {
         path: "swarm restore",
         aliases: &[],
-        usage: "[OPTIONS] [FILE]",
-        about: "Restore a swarm from a backup, with this node as its only manager",
-        arity: Arity::AtMost(1),
+        usage: "[OPTIONS] [FILE | ssh://[USER@]HOST[:PORT]...]",
+        about: "Restore a swarm from a backup: on this node, or with its volumes on new servers",
+        arity: Arity::AtLeast(0),
         stops_at_argument: false,
         flags: "
 --advertise-addr string
 --at string
+--beside-docker
+--context-name string
 --data-path-addr string
 --key string
 --key-file string
 --listen-addr node-addr=0.0.0.0:2377
 --password-file string
---repository string",
+--program string
+--repository string
+-y, --yes",
         run: |context, matches| Box::pin(restore(context, matches)),
     },
 ];
@@ -82,6 +87,9 @@ async fn backup(context: &Context, matches: &Matches) -> Result<(), CliError> {
         let path = url("/swarm/backup", &[("to", repository)]);
         let made = post_with_credentials(context, matches, (repository, true), &path).await?;
         println!("{}", text(&made, "/ID"));
+        if let Some(warning) = made["Warning"].as_str() {
+            context.warn(&format!("WARNING: {warning}"));
+        }
         return match matches.flag("quiet") {
             true => Ok(()),
             false => name_volumes_without_backup(context).await,
@@ -218,6 +226,18 @@ async fn restore_from_file(
 }
 
 async fn restore(context: &Context, matches: &Matches) -> Result<(), CliError> {
+    if matches.arg(0).starts_with("ssh://") {
+        return servers::restore_swarm(context, matches).await;
+    }
+    let for_servers = ["beside-docker", "context-name", "program", "yes"];
+    if let Some(flag) = for_servers.into_iter().find(|flag| matches.given(flag)) {
+        return Err(CliError::new(format!(
+            "--{flag} needs servers: ssh://HOST..."
+        )));
+    }
+    if matches.args().len() > 1 {
+        return Err(CliError::new("specify one file, or servers as ssh://HOST"));
+    }
     let listen = listen_addr(matches)?;
     let query = [
         ("listenAddr", listen.as_str()),

@@ -22,6 +22,7 @@ mod origin;
 mod plugins;
 mod prune;
 mod releases;
+mod repository;
 mod rollout;
 mod search;
 mod secret;

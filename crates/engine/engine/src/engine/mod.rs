@@ -375,6 +375,11 @@ impl Engine {
         Ok(())
     }
 
+    /// The secrets and configs of a task's container.
+    pub fn files_of(&self, reference: &str) -> Result<Vec<crate::InMemoryFile>> {
+        Ok(self.containers.find(reference)?.live().files.clone())
+    }
+
     /// The id of the container that a link leads to, by the link's name: `web/db`.
     pub fn container_of_link(&self, name: &str) -> Result<String> {
         Ok(self.networking.find_link(name)?.id.clone())

@@ -19,8 +19,8 @@
 mod create;
 mod device;
 mod fill;
+mod identity;
 mod image;
-mod incomplete;
 mod measure;
 mod mirror;
 mod options;
@@ -53,10 +53,12 @@ use self::turns::Turns;
 use crate::error::{EngineError, Result};
 use crate::events::Events;
 
+pub use identity::RESTORED;
 pub(crate) use measure::bytes_below;
 pub(crate) use record::VolumeRecord;
 pub use replicated::{Gate, ReplicatedVolume, SET_ASIDE_LABEL};
 pub use restore::{RESTORE_DIRECTORIES, Restore};
+pub use set_aside::AsideReason;
 pub use skep_lease::DRIVER;
 pub use staging::Staging;
 
@@ -79,7 +81,6 @@ struct Inner {
     known: Mutex<BTreeMap<String, Entry>>,
     turns: Turns,
     changes: broadcast::Sender<String>,
-    incomplete: Mutex<BTreeSet<String>>,
     replication: replicated::Replication,
 }
 
@@ -193,7 +194,6 @@ impl Volumes {
             known: Mutex::new(known),
             turns: Turns::default(),
             changes: broadcast::Sender::new(MAX_UNREAD_CHANGES),
-            incomplete: Mutex::default(),
             replication: replicated::Replication::default(),
         })))
     }
@@ -256,6 +256,11 @@ impl Volumes {
     #[must_use]
     pub fn changes(&self) -> broadcast::Receiver<String> {
         self.0.changes.subscribe()
+    }
+
+    /// Tells the readers of [`Self::changes`] to look at a volume again.
+    pub fn note_change(&self, name: &str) {
+        let _ = self.0.changes.send(name.to_owned());
     }
 
     /// Publishes an event of a volume.

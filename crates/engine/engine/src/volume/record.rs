@@ -32,12 +32,18 @@ pub(crate) struct VolumeRecord {
     /// The swarm's id of a replicated volume, of which this is a node's part.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub copied: String,
-    /// The id of the conversion or move that has produced the content.
+    /// The id of the conversion or move that has produced the content, or [`super::RESTORED`].
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub conversion: String,
+    /// Names its backups, also after a move or a restore. Empty before the first one.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub identity: String,
     /// It was set aside after a failover, and may have writes that the replicated volume lacks.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_lost_writes: bool,
+    /// It was set aside after a failover that has lost nothing. The next such volume replaces it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_redundant: bool,
 }
 
 impl VolumeRecord {

@@ -163,7 +163,9 @@ impl Volumes {
         })
     }
 
-    pub(super) fn refuse_name_of_swarm(&self, name: &str) -> Result<()> {
+    /// # Errors
+    /// The name is that of a replicated volume, so no local volume may have it.
+    pub fn refuse_name_of_swarm(&self, name: &str) -> Result<()> {
         let is_of_swarm = self.0.replication.names.lock().contains(name);
         if is_of_swarm && !self.known().contains_key(name) {
             return Err(only_for_its_service(name));

@@ -10,6 +10,17 @@ use super::{ReplicatedVolume, VolumeRecord, Volumes};
 use crate::error::{EngineError, Result};
 use crate::timestamp;
 
+/// Why a node keeps the image of a replicated volume as a volume of its own.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum AsideReason {
+    /// The node no longer belongs to the volume's swarm or replicas.
+    Left,
+    /// The new primary may lack some of the image's writes.
+    LossyFailover,
+    /// The new primary has every acknowledged write.
+    LosslessFailover,
+}
+
 impl Volumes {
     /// The volumes that were set aside after a failover.
     #[must_use]
@@ -20,7 +31,8 @@ impl Volumes {
     }
 
     /// An unused name for the former content of a volume.
-    pub(super) fn aside_name(&self, name: &str) -> String {
+    #[must_use]
+    pub fn aside_name(&self, name: &str) -> String {
         let host = rustix::system::uname();
         let host = host.nodename().to_string_lossy();
         let host = host.replace(|it: char| !it.is_ascii_alphanumeric() && it != '-', ".");
@@ -59,9 +71,13 @@ impl ReplicatedVolume {
     ///
     /// # Errors
     /// The disk fails.
-    pub fn set_aside(&self, size: Option<u64>, has_lost_writes: bool) -> Result<String> {
+    pub fn set_aside(&self, size: Option<u64>, reason: AsideReason) -> Result<String> {
+        if reason == AsideReason::LosslessFailover {
+            self.remove_redundant();
+        }
         let record = VolumeRecord {
-            has_lost_writes,
+            has_lost_writes: reason == AsideReason::LossyFailover,
+            is_redundant: reason == AsideReason::LosslessFailover,
             ..self.aside_record(size.map(|size| size.to_string()))
         };
         let (volumes, name) = (&self.volumes, record.name.clone());
@@ -74,6 +90,22 @@ impl ReplicatedVolume {
             volumes.enter(record, None)
         })?;
         Ok(name)
+    }
+
+    /// Removes what earlier failovers without a loss have left. A volume that a container uses stays.
+    fn remove_redundant(&self) {
+        for name in self.all_set_aside() {
+            let record = self
+                .volumes
+                .known()
+                .get(&name)
+                .map(|known| known.record.clone());
+            if record.is_some_and(|record| record.is_redundant)
+                && let Err(error) = self.volumes.remove_now(&name, false)
+            {
+                tracing::info!(volume.name = %name, %error, "set-aside volume of an earlier failover kept");
+            }
+        }
     }
 
     /// The volumes that were set aside and still exist.

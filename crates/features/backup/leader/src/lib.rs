@@ -3,6 +3,8 @@
 //!
 //! **Invariants.** A node reads and writes only the runs of volumes of which it has a replica or a task.
 
+pub mod deployed;
+pub mod lost_nodes;
 mod secrets;
 mod service;
 mod states;

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use skep_async_trait::async_trait;
-use skep_manager::support::{ControlError, LeaderPart};
+use skep_manager::local_data::Replacement;
+use skep_manager::support::{ControlError, KeptBackups, LeaderPart};
 use skep_manager::{Diagnostics, LeaderService, ReadHooks, Reference, Sessions, Term, WriteHooks};
 use skep_objects::problems::Problem;
 use skep_objects::swarmkit::{Service, Volume};
@@ -15,7 +16,7 @@ use skep_supervisor::{ServiceError, StatusHandle};
 use tonic::service::RoutesBuilder;
 use tonic::{Request, Response, Status};
 
-use crate::{secrets, states};
+use crate::{lost_nodes, secrets, states};
 
 /// Answers the nodes that back volumes up.
 #[derive(Debug, Clone)]
@@ -79,11 +80,16 @@ impl ReadHooks for VolumeBackups {
 
 impl Diagnostics for VolumeBackups {
     fn problems(&self, view: &View) -> Vec<Problem> {
-        secrets::problems(view)
+        [secrets::problems(view), lost_nodes::problems(view)].concat()
     }
 
     fn unreadable_records(&self, view: &View) -> Vec<UnreadableRecord> {
-        states::LastRun::unreadable(view)
+        let unreadable = [
+            states::LastRun::unreadable(view),
+            KeptBackups::unreadable(view),
+            Replacement::unreadable(view),
+        ];
+        unreadable.into_iter().flatten().collect()
     }
 }
 

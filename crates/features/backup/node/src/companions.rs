@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use skep_objects::{BACKUP_SECRET_LABEL, BACKUP_TO_LABEL};
 use skep_restic::Destination;
 
+use super::database::Database;
 use super::policy::{BackupPolicy, LABEL, Labels};
 use super::{BackupFailure, Backups, Result};
 
@@ -17,8 +18,15 @@ impl Backups {
         policy: &BackupPolicy,
     ) -> Result<Vec<(String, BackupPolicy)>> {
         let mut group = vec![(volume.to_owned(), policy.clone())];
+        // A dump has the whole database.
+        if policy.database.dump.is_some() {
+            return Ok(group);
+        }
         for other in self.companions(volume).await? {
             let (labels, config) = (self.labels_of(&other).await, self.0.host.config());
+            if Database::read(&labels).dump.is_some() {
+                continue;
+            }
             let is_apart = |own: &BackupPolicy| {
                 !policy.destination.is_empty()
                     && !Destination::is_same(&own.destination, &policy.destination)

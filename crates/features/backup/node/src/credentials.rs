@@ -31,10 +31,18 @@ pub(super) fn read(path: &Path) -> Result<Credentials> {
 
 /// Fetches a secret on each call, and keeps nothing of it. It has the format of the file.
 pub(super) async fn of_secret(host: &dyn BackupHost, name: &str) -> Result<Credentials> {
+    parse_secret(name, host.swarm_secret(name).await)
+}
+
+/// `content` is that of the secret, or why there is none.
+pub(super) fn parse_secret(
+    name: &str,
+    content: std::result::Result<Vec<u8>, String>,
+) -> Result<Credentials> {
     let parse = |content: Vec<u8>| {
         Credentials::parse(&String::from_utf8_lossy(&content)).map_err(|it| it.to_string())
     };
-    let found = host.swarm_secret(name).await.and_then(parse);
+    let found = content.and_then(parse);
     let name = name.to_owned();
     found.map_err(|why| BackupFailure::Secret { name, why })
 }

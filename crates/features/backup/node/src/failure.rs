@@ -33,8 +33,24 @@ pub enum BackupFailure {
         what: &'static str,
         source: io::Error,
     },
-    #[error("the command {which} the backup failed: {why}")]
-    Command { which: &'static str, why: String },
+    #[error("{which} failed in {container}: {why}")]
+    Command {
+        which: &'static str,
+        container: String,
+        why: String,
+    },
+    /// The labels or the containers do not say how to handle a database.
+    #[error("{0}")]
+    Setup(String),
+    /// What a backup has is not what it should have, or the database does not start with it.
+    #[error("{0}")]
+    Unusable(String),
+    #[error("it needs {needed_mb} MB of free disk space, and {free_mb} MB are left")]
+    NoSpace { needed_mb: u64, free_mb: u64 },
+    #[error("{0}")]
+    TestFailed(String),
+    #[error("the images of the swarm: {0}")]
+    Images(#[from] skep_image::ImageError),
     #[error("no backup destination is given, and daemon.json has no backup-to")]
     NoDestination,
     #[error("backup-credentials of daemon.json: {0}")]
@@ -71,6 +87,42 @@ impl From<BackupFailure> for skep_api::ApiError {
 }
 
 impl BackupFailure {
+    /// For `map_err`: `what` is a verb for the volume's files.
+    pub(crate) fn files<E: Into<Box<dyn std::error::Error + Send + Sync>>>(
+        what: &'static str,
+    ) -> impl FnOnce(E) -> Self {
+        move |error| {
+            let source = io::Error::other(error);
+            Self::Files { what, source }
+        }
+    }
+
+    /// Without what a database has printed, which can quote its data. Viewers and alert channels get only this.
+    pub(crate) fn summary(&self) -> String {
+        match self {
+            Self::Command { which, .. } => {
+                format!("{which} has not succeeded, and `skep volume test-restore` shows why")
+            }
+            other => other
+                .to_string()
+                .lines()
+                .next()
+                .unwrap_or_default()
+                .to_owned(),
+        }
+    }
+
+    /// Whether the repository can be read, and has no such backup.
+    pub(crate) fn is_no_backup(&self) -> bool {
+        matches!(
+            self,
+            Self::Job {
+                kind: FailureKind::NotFound,
+                ..
+            }
+        )
+    }
+
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::Engine(error) => error.kind(),
@@ -87,8 +139,12 @@ impl BackupFailure {
             | Self::Stalled
             | Self::CompanionUnavailable(_) => ErrorKind::Conflict,
             Self::NoSwarmBackup => ErrorKind::NotFound,
-            Self::NoDestination => ErrorKind::InvalidArgument,
+            Self::NoDestination | Self::Setup(_) => ErrorKind::InvalidArgument,
             Self::Command { .. }
+            | Self::Unusable(_)
+            | Self::NoSpace { .. }
+            | Self::TestFailed(_)
+            | Self::Images(_)
             | Self::Credentials(_)
             | Self::Secret { .. }
             | Self::Start(_)

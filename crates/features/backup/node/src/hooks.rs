@@ -1,7 +1,9 @@
-//! Runs the hooks of a volume's labels in its container, before and after a backup.
+//! Runs the hooks of a volume's labels in its writer, before and after a backup.
 
 use skep_engine::{Filters, ListOptions};
 
+use super::command::Writer;
+use super::database::shell;
 use super::policy::BackupPolicy;
 use super::records::{PendingHook, Record};
 use super::{BackupFailure, Backups, Result, command};
@@ -19,12 +21,14 @@ impl Backups {
             return Ok(());
         }
         // The files of an unused volume are consistent.
-        let Some(container) = self.container_of(volume).await? else {
+        let Some(container) = self.hook_container(volume).await? else {
             return Ok(());
         };
         if !policy.after.is_empty() {
             record.owed = Some(PendingHook {
-                container: container.clone(),
+                container: container.id.clone(),
+                name: container.name.clone(),
+                mount_path: container.mount_path.clone(),
                 command: policy.after.clone(),
             });
             self.0.records.set(volume, record.clone());
@@ -32,9 +36,10 @@ impl Backups {
         if policy.before.is_empty() {
             return Ok(());
         }
-        let ran = command::run(&self.0.engine, &container, &policy.before).await;
+        let ran = command::run(&self.0.engine, &container, shell(&policy.before), None).await;
         ran.map_err(|why| BackupFailure::Command {
-            which: "before",
+            which: "the command before the backup",
+            container: container.name,
             why,
         })
     }
@@ -45,11 +50,18 @@ impl Backups {
         let Some(owed) = record.owed.take() else {
             return Ok(());
         };
-        let Err(why) = command::run(&self.0.engine, &owed.container, &owed.command).await else {
+        let container = Writer {
+            id: owed.container.clone(),
+            name: owed.name,
+            mount_path: owed.mount_path,
+        };
+        let Err(why) = command::run(&self.0.engine, &container, shell(&owed.command), None).await
+        else {
             return Ok(());
         };
         let error = BackupFailure::Command {
-            which: "after",
+            which: "the command after the backup",
+            container: container.name,
             why,
         };
         tracing::warn!(volume.name = %volume, %error, "the after hook of a backup failed");
@@ -61,14 +73,54 @@ impl Backups {
         Err(error)
     }
 
-    /// The container that has run longest with a volume.
+    /// The id of the container in which hooks run.
     pub(super) async fn container_of(&self, volume: &str) -> Result<Option<String>> {
+        Ok(self.hook_container(volume).await?.map(|it| it.id))
+    }
+
+    /// The volume's writer. A reader, which rarely has the database's tools, counts only if no writer runs.
+    async fn hook_container(&self, volume: &str) -> Result<Option<Writer>> {
+        let users = self.users(volume, false).await?;
+        Ok(users.into_iter().next().map(|(container, _)| container))
+    }
+
+    /// The oldest container that can write to a volume. A stopped one counts if none runs and `may_be_stopped`.
+    pub(super) async fn writer_of(
+        &self,
+        volume: &str,
+        may_be_stopped: bool,
+    ) -> Result<Option<Writer>> {
+        let mut users = self.users(volume, may_be_stopped).await?.into_iter();
+        Ok(users.find_map(|(container, can_write)| can_write.then_some(container)))
+    }
+
+    /// The containers with a volume, and whether they can write to it: writers before readers, then running ones, the
+    /// oldest first.
+    async fn users(&self, volume: &str, all: bool) -> Result<Vec<(Writer, bool)>> {
         let options = ListOptions {
+            all,
             filters: Filters::default().with("volume", volume),
             ..ListOptions::default()
         };
-        let users = self.0.engine.list(&options).await?;
-        let first = users.into_iter().min_by_key(|container| container.created);
-        Ok(first.map(|container| container.id))
+        let mut users = Vec::new();
+        for container in self.0.engine.list(&options).await? {
+            let mounts = container.mounts.iter().filter(|mount| mount.name == volume);
+            let Some(mount) = mounts.min_by_key(|mount| !mount.rw) else {
+                continue;
+            };
+            let name = container.names.first().unwrap_or(&container.id);
+            let user = Writer {
+                id: container.id.clone(),
+                name: name.trim_start_matches('/').to_owned(),
+                mount_path: mount.destination.clone(),
+            };
+            let order = (!mount.rw, container.state != "running", container.created);
+            users.push((order, user, mount.rw));
+        }
+        users.sort_by_key(|(order, ..)| *order);
+        Ok(users
+            .into_iter()
+            .map(|(_, user, can_write)| (user, can_write))
+            .collect())
     }
 }

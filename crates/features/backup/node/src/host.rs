@@ -1,8 +1,10 @@
 //! The interface that backups need from the daemon.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use skep_agent::Executor;
 use skep_engine::EngineConfig;
 use skep_objects::backup_state::{Report, State};
 
@@ -50,6 +52,8 @@ pub trait BackupHost: std::fmt::Debug + Send + Sync {
     fn swarm_secret<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<Vec<u8>, String>>;
     /// Sends the managers a volume's last run, and asks for its current policy.
     fn exchange(&self, report: Report) -> BoxFuture<'_, Answer>;
+    /// What runs this node's tasks.
+    fn executor(&self) -> Arc<dyn Executor>;
     /// Updates the metrics.
     fn set_last_backups(&self, all: Vec<LastBackup>);
 }

@@ -5,27 +5,39 @@ mod check;
 mod command;
 mod companions;
 mod credentials;
+mod database;
 mod failure;
 mod hooks;
 mod host;
+mod identity;
 mod last_mounts;
+mod load;
 mod make;
 mod managers;
 mod policy;
 mod policy_labels;
 mod process;
 mod records;
+mod recovery;
 mod replicated_restore;
 mod restore;
+mod restore_request;
+mod restore_test;
 mod retention;
+mod sandbox;
 mod schedule;
+mod scratch;
 mod snapshot;
 mod source;
 mod status;
+mod store;
+mod swarm_images;
 mod swarm_state;
+mod template;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use skep_engine::{Engine, EngineError, VolumeContent};
@@ -33,6 +45,7 @@ use skep_image::Progress;
 use skep_objects::ErrorKind;
 use skep_restic::{Backup, Credentials, IdMap, IdRange, Job, Outcome, Replicas, Task, Timestamp};
 use skep_supervisor::{Degradation, StatusHandle, supervise};
+use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
@@ -42,8 +55,8 @@ use self::records::{Record, Records};
 pub use failure::{BackupFailure, Result};
 pub use host::{Answer, BackupConfig, BackupHost, LastBackup};
 pub use process::{ROLE, main};
-pub use restore::RestoreRequest;
-pub use swarm_state::SwarmHistory;
+pub use skep_agent::Executor;
+pub use swarm_state::{FetchedSwarm, SwarmHistory, SwarmState};
 
 /// The name that is listed as the volume's user during the operation.
 const USER: &str = "backup";
@@ -65,6 +78,8 @@ pub struct Made {
     missing: Option<String>,
     /// Why its files may not be from one point in time, although the volume's driver promises that.
     inconsistency: Option<String>,
+    /// Names a file that was written to meanwhile.
+    pub warning: Option<String>,
     /// The repository's id.
     pub repository: String,
     /// How many pack files the repository has lost. This backup needs none of them.
@@ -99,11 +114,15 @@ struct Inner {
     waiting: Mutex<BTreeMap<String, Degradation>>,
     /// Volumes that are backed up or restored.
     busy: Mutex<BTreeMap<String, Timestamp>>,
+    /// Notified when volumes are no longer busy.
+    unlocked: Notify,
     /// The backup policies from labels, by volume.
     policies: Mutex<BTreeMap<String, BackupPolicy>>,
     /// The backup labels that have been read, also of volumes without a policy.
     labels: Mutex<BTreeMap<String, Labels>>,
     records: Records,
+    /// Held while a swarm is restored, which goes on without its client.
+    swarm_restore: Arc<tokio::sync::Mutex<()>>,
 }
 
 /// Holds exclusive access to volumes until it is dropped.
@@ -113,6 +132,7 @@ struct VolumeLock(Backups, Vec<String>);
 impl Drop for VolumeLock {
     fn drop(&mut self) {
         self.0.0.busy.lock().retain(|it, _| !self.1.contains(it));
+        self.0.0.unlocked.notify_waiters();
         self.0.update_metrics();
     }
 }
@@ -122,6 +142,7 @@ impl Backups {
         let data_root = host.config().engine.data_root;
         snapshot::remove_leftovers(&data_root);
         swarm_state::remove_leftovers(&host.config().engine.exec_root);
+        scratch::remove_leftovers(&engine);
         let records = Records::load(&data_root);
         Self(Arc::new(Inner {
             engine,
@@ -130,9 +151,11 @@ impl Backups {
             failures: Mutex::default(),
             waiting: Mutex::default(),
             busy: Mutex::default(),
+            unlocked: Notify::new(),
             policies: Mutex::default(),
             labels: Mutex::default(),
             records,
+            swarm_restore: Arc::default(),
         }))
     }
 
@@ -159,6 +182,20 @@ impl Backups {
         drop(busy);
         self.update_metrics();
         Ok(VolumeLock(self.clone(), volumes))
+    }
+
+    /// Waits for a running backup or restore. If the volume stays locked, the caller's own attempt says so.
+    async fn await_unlocked(&self, volume: &str, timeout: Duration) {
+        let unlocked = async {
+            loop {
+                let changed = self.0.unlocked.notified();
+                if !self.0.busy.lock().contains_key(volume) {
+                    return;
+                }
+                changed.await;
+            }
+        };
+        drop(tokio::time::timeout(timeout, unlocked).await);
     }
 
     /// Resolves the destination: the caller's, or else that of the labels or daemon.json. Credentials that the caller
@@ -249,10 +286,12 @@ impl Backups {
     }
 
     async fn open(&self, volume: &str) -> Result<VolumeContent> {
+        self.open_as(volume, USER).await
+    }
+
+    async fn open_as(&self, volume: &str, user: &'static str) -> Result<VolumeContent> {
         let (volumes, volume) = (self.0.engine.volumes().clone(), volume.to_owned());
-        let open = move || volumes.open_content(&volume, USER);
-        let opened = skep_async::spawn_blocking(open).await;
-        Ok(opened.map_err(|_| BackupFailure::Broken)??)
+        blocking(move || Ok(volumes.open_content(&volume, user)?)).await
     }
 
     fn job(&self, target: Target, task: Task) -> Job {
@@ -297,6 +336,30 @@ impl Backups {
 
 fn report_progress(progress: &Progress, what: &str, volume: &str, files: u64, bytes: u64) {
     progress.bytes(volume, &format!("{what}, {files} files"), bytes, 0);
+}
+
+/// Says which backup is taken, and how old it is.
+fn announce(progress: &Progress, what: &str, backup: &Backup) {
+    let made = Timestamp::parse(&backup.time).map_or(0, Timestamp::seconds);
+    let age = match Timestamp::now().seconds() - made {
+        seconds @ ..120 => format!("{} seconds", seconds.max(0)),
+        seconds @ ..7200 => format!("{} minutes", seconds / 60),
+        seconds @ ..172_800 => format!("{} hours", seconds / 3600),
+        seconds => format!("{} days", seconds / 86_400),
+    };
+    let Backup {
+        id, volume, host, ..
+    } = backup;
+    progress.status(format!(
+        "{what}: backup {id:.8} of {volume}, made on {host} {age} ago"
+    ));
+}
+
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T> + Send + 'static,
+) -> Result<T> {
+    let done = skep_async::spawn_blocking(work).await;
+    done.map_err(|_| BackupFailure::Broken)?
 }
 
 /// Unmounting may block.

@@ -1,15 +1,18 @@
 //! Makes a backup of a volume and of those that belong with it, and records the results.
 
-use skep_engine::volume::DRIVER;
 use skep_image::Progress;
-use skep_objects::api::volume::Volume;
-use skep_restic::{Destination, Outcome, Replicas, Retention, Task, Timestamp};
+use skep_restic::{Destination, NewBackup, Replicas, Retention, Timestamp};
 use tokio_util::sync::CancellationToken;
 
+use super::database::Database;
+use super::managers::Confirmation;
 use super::policy::BackupPolicy;
 use super::records::Record;
 use super::source::Source;
-use super::{BackupFailure, Backups, Made, Result, Target, close, process, report_progress};
+use super::{BackupFailure, Backups, Made, Result, Target, close};
+
+/// The name that is listed as a volume's user while hooks run.
+const HOOK_USER: &str = "backup-hook";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum By {
@@ -29,6 +32,8 @@ struct Attempt {
     replicas: Option<Replicas>,
     /// Another node may have made backups that the record lacks.
     may_be_outdated: bool,
+    /// The backups that releases need, as the managers have said after this one.
+    of_releases: Vec<String>,
 }
 
 impl Attempt {
@@ -59,7 +64,10 @@ impl Backups {
     ) -> Result<Made> {
         let (labels, config) = (self.labels_of(volume).await, self.0.host.config());
         let policy = BackupPolicy::read(&labels, config.backup_to.as_deref());
-        let policy = policy.unwrap_or_default();
+        let policy = policy.unwrap_or_else(|| BackupPolicy {
+            database: Database::read(&labels),
+            ..BackupPolicy::default()
+        });
         self.make_by(By::User, volume, &policy, Ok(target), progress, cancelled)
             .await
     }
@@ -137,6 +145,7 @@ impl Backups {
             record,
             replicas: None,
             may_be_outdated,
+            of_releases: Vec::new(),
         })
     }
 
@@ -150,6 +159,7 @@ impl Backups {
         match made {
             Ok(made) => {
                 (record.failures, record.error) = (0, made.problem());
+                record.warning.clone_from(&made.warning);
                 record.backup = Some(made.backup.clone());
             }
             Err(error) => {
@@ -190,6 +200,7 @@ impl Backups {
             let retention = Retention {
                 replicas: attempt.replicas.clone(),
                 created: Timestamp::parse(&record.volume_created),
+                of_releases: attempt.of_releases.clone(),
                 manual_hours: self.0.host.config().keep_manual_hours,
                 is_known_repository: record.repository == made.repository
                     && record
@@ -218,9 +229,9 @@ impl Backups {
     }
 
     /// Reports new backups to the managers, and returns whether all policies are current. A backup can take hours.
-    async fn confirm_all(&self, by: By, attempts: &[Attempt], all: &mut [Made]) -> bool {
+    async fn confirm_all(&self, by: By, attempts: &mut [Attempt], all: &mut [Made]) -> bool {
         let mut is_current = true;
-        for (attempt, made) in attempts.iter().zip(all) {
+        for (attempt, made) in attempts.iter_mut().zip(all) {
             let mut record = attempt.record.clone();
             if attempt.is_elsewhere(&record.destination) {
                 continue;
@@ -236,11 +247,15 @@ impl Backups {
             let confirmed = self
                 .confirm(&attempt.volume, &attempt.policy, &record)
                 .await;
-            is_current &= confirmed == Ok(true);
-            if let Some(why) = confirmed.err().filter(|_| !attempt.policy.keep.is_empty()) {
-                made.retention_error.get_or_insert(format!(
-                    "no old backup was removed, because the retention policy is not confirmed: {why}"
-                ));
+            is_current &= matches!(confirmed, Ok(Confirmation::Current { .. }));
+            match confirmed {
+                Ok(Confirmation::Current { of_releases }) => attempt.of_releases = of_releases,
+                Err(why) if !attempt.policy.keep.is_empty() => {
+                    made.retention_error.get_or_insert(format!(
+                        "no old backup was removed, because the retention policy is not confirmed: {why}"
+                    ));
+                }
+                Ok(Confirmation::Outdated) | Err(_) => {}
             }
         }
         is_current
@@ -256,18 +271,26 @@ impl Backups {
         cancelled: &CancellationToken,
     ) -> Result<Vec<Made>> {
         let volumes: Vec<String> = attempts.iter().map(|it| it.volume.clone()).collect();
+        let wants_snapshot = attempts.iter().all(|it| it.policy.database.dump.is_none());
+        // A move waits for the users of a volume, and would otherwise stop the container in the middle of a hook.
+        let mut reserved = Vec::new();
+        for attempt in attempts.iter().filter(|it| it.replicas.is_none()) {
+            reserved.push(self.open_as(&attempt.volume, HOOK_USER).await?);
+        }
         let prepared = async {
             for it in attempts.iter_mut() {
                 self.run_before_hook(&it.volume, &it.policy, &mut it.before)
                     .await?;
             }
-            self.source(&volumes, progress, cancelled).await
+            self.source(&volumes, wants_snapshot, progress, cancelled)
+                .await
         };
         let source = prepared.await;
         let is_live = matches!(source, Ok(Source::Live { .. }));
         let mut after = Ok(());
         if !is_live {
             after = self.run_after_hooks(attempts).await;
+            close(std::mem::take(&mut reserved)).await;
         }
         let source = source?;
         let held = if is_live { &volumes[..] } else { &[] };
@@ -278,6 +301,7 @@ impl Backups {
         if is_live {
             after = self.run_after_hooks(attempts).await;
         }
+        close(reserved).await;
         made.and_then(|made| after.map(|()| made))
     }
 
@@ -303,24 +327,20 @@ impl Backups {
         for (number, attempt) in attempts.iter().enumerate() {
             let (volume, record) = (&attempt.volume, &attempt.record);
             let known = Some(record.repository.clone());
-            let shown = self.0.engine.volumes().inspect(volume).await.ok();
-            let image = shown.filter(|it| it.driver == DRIVER && it.scope == "local");
-            let size = |it: Volume| it.options.and_then(|mut it| it.remove("size"));
-            let task = Task::Backup {
+            let new = NewBackup {
                 volume: volume.clone(),
                 local_id: record.local_id.clone(),
+                identity: self.identify(volume, &record.local_id).await,
                 replicas: attempt.replicas.clone(),
                 folder: source.path(number, volume),
-                ids: self.ids(),
                 repository: known.filter(|_| by == By::Schedule && attempt.expects_repository()),
                 snapshot: source.snapshot(),
-                image_size: image.map(|it| size(it).unwrap_or_default()),
                 is_manual: by == By::User,
+                ..NewBackup::default()
             };
             let was_used = self.container_of(volume).await?.is_some();
-            let tell = |files, bytes| report_progress(progress, "Backing up", volume, files, bytes);
-            let job = self.job(target.clone(), task);
-            let mut made = made_of(process::run(job, tell, progress, cancelled.clone()).await?)?;
+            let stored = self.store(new, &attempt.policy, target, progress, cancelled.clone());
+            let mut made = stored.await?;
             if let Source::Live {
                 failure: Some(why), ..
             } = source
@@ -335,31 +355,4 @@ impl Backups {
         }
         Ok(all)
     }
-}
-
-pub(super) fn made_of(outcome: Outcome) -> Result<Made> {
-    let Outcome::Made {
-        backup,
-        is_first,
-        missing,
-        missing_packs,
-        earlier,
-        repository,
-    } = outcome
-    else {
-        return Err(BackupFailure::Broken);
-    };
-    if missing_packs > 0 {
-        tracing::warn!(volume.name = %backup.volume, "backup repository lacks pack files, restoring older backups may fail");
-    }
-    Ok(Made {
-        backup,
-        is_first,
-        missing,
-        missing_packs,
-        earlier,
-        repository,
-        inconsistency: None,
-        retention_error: None,
-    })
 }

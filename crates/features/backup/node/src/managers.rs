@@ -9,8 +9,23 @@ use super::policy::{BackupPolicy, Labels};
 use super::records::Record;
 use super::{Answer, Backups};
 
+/// Whether the policy of a backup that has just ended still applies.
+#[derive(Debug)]
+pub(super) enum Confirmation {
+    Current {
+        /// The ids of the backups that releases need.
+        of_releases: Vec<String>,
+    },
+    Outdated,
+}
+
 impl Backups {
-    async fn exchange(&self, volume: &str, record: Option<&Record>, is_new: bool) -> Answer {
+    pub(super) async fn exchange(
+        &self,
+        volume: &str,
+        record: Option<&Record>,
+        is_new: bool,
+    ) -> Answer {
         let report = Report {
             volume: volume.to_owned(),
             replicated: self.replicated_id(volume),
@@ -60,14 +75,14 @@ impl Backups {
         volume: &str,
         used: &BackupPolicy,
         record: &Record,
-    ) -> Result<bool, String> {
+    ) -> Result<Confirmation, String> {
         let answer = self.exchange(volume, Some(record), true).await;
         match &answer {
             Answer::Failed(why) => return Err(why.clone()),
             // Only the labels of a running task are known to come from the current deployment.
             Answer::Unsupported if self.replicated_id(volume).is_some() => {
                 if !matches!(self.container_of(volume).await, Ok(Some(_))) {
-                    return Ok(false);
+                    return Ok(Confirmation::Outdated);
                 }
             }
             Answer::State(State {
@@ -86,13 +101,19 @@ impl Backups {
             self.labels_with(volume, &answer).await,
             self.0.host.config(),
         );
-        Ok(
-            match BackupPolicy::read(&labels, config.backup_to.as_deref()) {
-                Some(now) => now.keep == used.keep && now.destination == used.destination,
-                // It has the policy of a volume that it is backed up with.
-                None => used.schedule.is_empty(),
-            },
-        )
+        let is_current = match BackupPolicy::read(&labels, config.backup_to.as_deref()) {
+            Some(now) => now.keep == used.keep && now.destination == used.destination,
+            // It has the policy of a volume that it is backed up with.
+            None => used.schedule.is_empty(),
+        };
+        if !is_current {
+            return Ok(Confirmation::Outdated);
+        }
+        let of_releases = match answer {
+            Answer::State(state) => state.of_releases,
+            Answer::NoSwarm | Answer::Unsupported | Answer::Failed(_) => Vec::new(),
+        };
+        Ok(Confirmation::Current { of_releases })
     }
 }
 

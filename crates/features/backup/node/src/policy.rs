@@ -7,6 +7,8 @@ use skep_objects::{BACKUP_AFTER_LABEL, BACKUP_BEFORE_LABEL, BACKUP_KEEP_LABEL, B
 use skep_restic::Destination;
 use skep_schedule::{RetentionPolicy, Schedule};
 
+use super::database::Database;
+
 pub(super) type Labels = BTreeMap<String, String>;
 
 /// When a volume is backed up, where to, and what runs around that.
@@ -19,6 +21,7 @@ pub struct BackupPolicy {
     /// Commands for the shell of the container that has the volume.
     pub before: String,
     pub after: String,
+    pub(crate) database: Database,
     /// The credentials are in a swarm secret.
     pub has_secret: bool,
     /// None if a label is invalid.
@@ -42,6 +45,7 @@ impl BackupPolicy {
             keep: part(BACKUP_KEEP_LABEL),
             before: part(BACKUP_BEFORE_LABEL),
             after: part(BACKUP_AFTER_LABEL),
+            database: Database::read(labels),
             has_secret: !part(skep_objects::BACKUP_SECRET_LABEL).is_empty(),
             schedule,
             ..Self::default()
@@ -71,6 +75,7 @@ impl BackupPolicy {
             return Err(text.to_owned());
         }
         Destination::parse(&self.destination).map_err(|error| error.to_string())?;
+        self.database.dump_and_load()?;
         if !self.keep.is_empty() {
             let keep = self.keep.parse::<RetentionPolicy>();
             keep.map_err(|error| error.to_string())?;

@@ -12,6 +12,10 @@ use skep_restic::{Backup, Timestamp};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PendingHook {
     pub container: String,
+    #[serde(default)]
+    pub name: String,
+    #[serde(default)]
+    pub mount_path: String,
     pub command: String,
 }
 
@@ -26,18 +30,34 @@ pub struct LastCheck {
     pub is_manual: bool,
 }
 
+/// The result of a restore test, as users see it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct RestoreTest {
+    pub time: Timestamp,
+    /// The id of the backup. Empty if none was found.
+    pub backup: String,
+    pub seconds: u64,
+    /// Why it has failed, or was skipped.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+}
+
 /// The backup record of one volume.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Record {
     /// When the volume was made: another one of its name has other backups.
     pub volume_created: String,
-    /// Tags the snapshots of a local volume: the time of its first attempt, or the id that it was restored with.
+    /// Tags the snapshots of a local volume: the time of its first attempt on this host.
     pub local_id: String,
     /// The start time of the last attempt.
     pub begun: Option<Timestamp>,
     /// Why the last attempt failed or is incomplete.
     pub error: Option<String>,
+    /// Why the files of the last backup may not be from one point in time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
     /// The number of failures since the last success.
     pub failures: u32,
     /// The last backup that was created.
@@ -55,6 +75,9 @@ pub struct Record {
     pub hook_error: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub check: Option<LastCheck>,
+    /// A test runs beside backups, so only [`Records::edit`] changes this.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub test: Option<RestoreTest>,
     /// The volumes that were last backed up with it. They still belong together while no container runs.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub companions: Vec<String>,
@@ -67,10 +90,15 @@ impl Record {
             self.error.as_deref(),
             self.hook_error.as_deref(),
             self.check_error(),
+            self.test_error(),
         ];
         let mut all: Vec<&str> = all.into_iter().flatten().collect();
         all.dedup();
         (!all.is_empty()).then(|| all.join("; "))
+    }
+
+    pub fn test_error(&self) -> Option<&str> {
+        self.test.as_ref()?.error.as_deref()
     }
 
     pub fn check_error(&self) -> Option<&str> {
@@ -126,8 +154,11 @@ impl Records {
         self.all.lock().get(volume).cloned().unwrap_or_default()
     }
 
-    pub(super) fn set(&self, volume: &str, record: Record) {
+    pub(super) fn set(&self, volume: &str, mut record: Record) {
         let mut all = self.all.lock();
+        let stored = all.get(volume);
+        let stored = stored.filter(|it| it.volume_created == record.volume_created);
+        record.test = stored.and_then(|it| it.test.clone());
         all.insert(volume.to_owned(), record);
         self.save(&all);
     }

@@ -1,203 +1,235 @@
-//! Restores a volume from a backup. The worker stages the files, and the engine swaps them in atomically.
+//! Restores a volume from a backup. The content is staged first, and the engine swaps it in atomically.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use skep_engine::volume::DRIVER;
-use skep_engine::{EngineError, Filters, ListOptions};
+use skep_engine::volume::{DRIVER, RESTORED};
+use skep_engine::{Filters, ListOptions};
 use skep_image::Progress;
-use skep_objects::ErrorKind;
+use skep_image::tree::TreeCopy;
 use skep_objects::api::container::ContainerSummary;
-use skep_objects::api::volume::VolumeCreate;
+use skep_objects::api::volume::{Volume, VolumeCreate};
+use skep_objects::{ErrorKind, SET_ASIDE_LABEL};
 use skep_restic::{Backup, Choice, Outcome, Task};
 use skep_runtime::image_disk::sync_unless_stalled;
 use tokio_util::sync::CancellationToken;
 
+use super::load::Restoring;
 use super::replicated_restore::await_replicas;
+use super::restore_request::RestoreRequest;
 use super::snapshot::STALL_TIMEOUT;
-use super::{BackupFailure, Backups, Result, Target, close, process, report_progress};
-
-#[derive(Debug, Clone, Default)]
-pub struct RestoreRequest {
-    /// The volume to restore into. It is created if it does not exist.
-    pub volume: String,
-    pub choice: Choice,
-    /// A file or folder of it; empty for all.
-    pub part: PathBuf,
-    /// Restore even while running containers use the volume.
-    pub force: bool,
-}
+use super::{
+    BackupFailure, Backups, Result, Target, announce, blocking, close, process, report_progress,
+};
 
 impl Backups {
     /// Restores a volume, or a part of it.
     ///
     /// # Errors
     /// There is no such backup, the volume is in use, or there is no space. Then the volume is as it was.
-    pub async fn restore(
+    pub(super) async fn restore(
         &self,
         request: &RestoreRequest,
         target: Target,
         progress: &Progress,
         cancelled: CancellationToken,
     ) -> Result<Backup> {
-        let volume = &request.volume;
-        let _lock = self.lock_volumes([volume.as_str()])?;
-        let volumes = self.0.engine.volumes();
-        let is_new = match volumes.inspect(volume).await {
-            Err(error) if error.kind() == ErrorKind::NotFound => true,
-            found => found.map(|_| false)?,
+        let _lock = self.lock_volumes([request.volume.as_str()])?;
+        let existing = match self.0.engine.volumes().inspect(&request.volume).await {
+            Err(error) if error.kind() == ErrorKind::NotFound => None,
+            found => Some(found?),
         };
-        // A task that waits for this volume must not start on it before it has its files.
-        let _incomplete = is_new.then(|| volumes.mark_incomplete(volume));
-        if is_new {
-            volumes
-                .create(self.like_backup(request, &target).await?)
-                .await?;
+        if let Some(volume) = &existing {
+            self.check_replaceable(request, volume).await?;
         }
-        let restored = self
-            .restore_into(request, target, progress, cancelled)
-            .await;
-        if is_new && restored.is_err() {
-            // The original error matters more than an error from this call.
-            let _ = volumes.remove(volume, false).await;
-        }
-        volumes.note_change(volume);
-        restored
-    }
-
-    /// A new volume gets the driver `skep` and the size limit that the backed-up one had, or its service would reject it.
-    async fn like_backup(&self, request: &RestoreRequest, target: &Target) -> Result<VolumeCreate> {
-        let find = Task::Find(self.choice(request).await?);
-        let Outcome::List(mut found) = self.run_quietly(target.clone(), find).await? else {
-            return Err(BackupFailure::Broken);
+        let backup = cancelled.run_until_cancelled(self.choose(&request.choice, &target));
+        let backup = backup.await.ok_or(BackupFailure::Cancelled)??;
+        announce(progress, &format!("Restoring {}", request.volume), &backup);
+        let job = Restoring {
+            request,
+            backup: &backup,
+            target: &target,
+            progress,
+            cancelled: &cancelled,
         };
-        let size = found.pop().and_then(|it| it.image_size);
-        let driver = if size.is_some() { DRIVER } else { "" };
-        let size = size.filter(|it| !it.is_empty());
-        Ok(VolumeCreate {
-            name: request.volume.clone(),
-            driver: driver.to_owned(),
-            driver_opts: size.map(|size| [("size".to_owned(), size)].into()),
-            ..VolumeCreate::default()
-        })
-    }
-
-    async fn choice(&self, request: &RestoreRequest) -> Result<Choice> {
-        let (volumes, name) = (self.0.engine.volumes(), &request.choice.volume);
-        let found = volumes.inspect(name).await;
-        // After a move, this host's own backups are from before the volume was elsewhere.
-        let has_arrived =
-            found.as_ref().is_ok_and(|it| it.scope == "local") && volumes.origin(name).is_some();
-        Ok(Choice {
-            was_elsewhere: has_arrived || found.is_err_and(|it| it.kind() == ErrorKind::NotFound),
-            replicas: self.replicas(&request.choice.volume).await?,
-            ..request.choice.clone()
-        })
-    }
-
-    async fn restore_into(
-        &self,
-        request: &RestoreRequest,
-        target: Target,
-        progress: &Progress,
-        cancelled: CancellationToken,
-    ) -> Result<Backup> {
-        let volume = &request.volume;
-        if request.force {
-            self.check_subpaths(volume, &request.part).await?;
-        } else {
-            self.check_unused(volume).await?;
+        match existing {
+            Some(volume) => self.replace(&job, &volume).await?,
+            None => self.create(&job).await?,
         }
-        let shown = self.0.engine.volumes().inspect(volume).await?;
-        if shown
-            .options
-            .iter()
-            .flatten()
-            .any(|(key, value)| key == "sync" && value == "strict")
+        if request.is_rollback
+            && let Err(error) = self.make_last(&request.volume, &backup, &target).await
         {
-            self.check_writable(volume).await?;
+            progress.status(format!(
+                "WARNING: a recovery would restore the newer data until the next backup: {error}"
+            ));
         }
-        let (volumes, replicas) = (self.0.engine.volumes(), self.replicas(volume).await?);
-        let (own, name) = (volumes.clone(), volume.clone());
-        let restore = Arc::new(blocking(move || own.begin_restore(&name)).await?);
-        let done = async {
-            let (path, stop) = (restore.path(), cancelled.clone());
-            let (backup, local_id) = self.stage(request, target, &path, progress, stop).await?;
-            let (restore, part, force) = (restore.clone(), request.part.clone(), request.force);
-            blocking(move || restore.commit(&part, force)).await?;
-            self.continue_history(request, &shown.created_at, local_id);
-            Ok(backup)
+        self.0.engine.volumes().note_change(&request.volume);
+        Ok(backup)
+    }
+
+    /// The volume gets its name last, so that no task starts on it before it has its files.
+    async fn create(&self, job: &Restoring<'_>) -> Result<()> {
+        let name = &job.request.volume;
+        self.0.engine.volumes().refuse_name_of_swarm(name)?;
+        // It gets the driver `skep` and the size limit that the backed-up one had, or its service would reject it.
+        let size = job.backup.image_size.clone();
+        let limit = size.clone().filter(|size| !size.is_empty());
+        let like = VolumeCreate {
+            driver: size.map(|_| DRIVER.to_owned()).unwrap_or_default(),
+            driver_opts: limit.clone().map(|size| [("size".to_owned(), size)].into()),
+            ..VolumeCreate::default()
         };
-        let done: Result<Backup> = done.await;
-        close(restore).await;
-        if done.is_ok()
-            && request.force
-            && let Err(BackupFailure::InUse { users, .. }) = self.check_unused(volume).await
+        let created = self.with_scratch(like, async |scratch| {
+            self.fill(job, scratch).await?;
+            self.continue_history(job, scratch).await;
+            self.keep_as(scratch, name, job.request.labels.clone(), RESTORED)
+                .await
+        });
+        created
+            .await
+            .map_err(|error| name_size(error, limit.as_ref()))
+    }
+
+    async fn replace(&self, job: &Restoring<'_>, volume: &Volume) -> Result<()> {
+        let (name, progress) = (&volume.name, job.progress);
+        let replicas = self.replicas(name).await?;
+        if job.request.is_rollback {
+            let aside = self.copy_aside(name, job.backup).await?;
+            progress.status(format!("The newer data is set aside as the volume {aside}"));
+        }
+        let size = volume.options.as_ref().and_then(|it| it.get("size"));
+        let filled = self.fill(job, name).await;
+        filled.map_err(|error| name_size(error, size))?;
+        if job.request.force
+            && let Err(BackupFailure::InUse { users, .. }) = self.check_unused(name).await
         {
             progress.status(format!(
                 "WARNING: if {users} had a restored file open, restart it now: what it writes to that file is lost"
             ));
         }
-        if let Some(replicas) = replicas.filter(|_| done.is_ok()) {
-            let replicated = await_replicas(volumes, &replicas.id, progress);
-            cancelled.run_until_cancelled(replicated).await;
+        match replicas {
+            Some(replicas) => {
+                let replicated = await_replicas(self.0.engine.volumes(), &replicas.id, progress);
+                job.cancelled.run_until_cancelled(replicated).await;
+            }
+            None => self.continue_history(job, name).await,
         }
-        let size = shown.options.as_ref().and_then(|it| it.get("size"));
-        done.map_err(|error| name_size(error, size))
+        Ok(())
     }
 
-    /// A new volume that has all of the last backup of its name is the same volume, for later restores and retention.
-    fn continue_history(&self, request: &RestoreRequest, created: &str, local_id: Option<String>) {
-        let (volume, choice) = (&request.volume, &request.choice);
-        let mut record = self.0.records.get(volume, created);
-        let is_last = choice.volume == *volume && choice.moment.is_empty();
-        let continues =
-            is_last && request.part.as_os_str().is_empty() && record.local_id.is_empty();
-        if let Some(local_id) = local_id.filter(|_| continues) {
-            record.local_id = local_id;
-            self.0.records.set(volume, record);
+    /// A volume that has all of a backup of its name is the volume that this was made of. A copy has its own identity.
+    async fn continue_history(&self, job: &Restoring<'_>, volume: &str) {
+        let is_same = job.backup.volume == job.request.volume && job.request.is_whole();
+        if let Some(identity) = job.backup.identity.as_ref().filter(|_| is_same) {
+            self.set_identity(volume, identity).await;
         }
     }
 
-    /// Returns the backup, and the id of the local volume that it was made of.
-    async fn stage(
+    /// Replaces the content of a volume that exists.
+    async fn fill(&self, job: &Restoring<'_>, volume: &str) -> Result<()> {
+        if job.load().is_none() {
+            return self.restore_files(job, volume).await;
+        }
+        self.with_scratch(VolumeCreate::default(), async |scratch| {
+            self.build(job, scratch, None).await?;
+            let loaded = self.scratch_path(scratch)?;
+            let stage = async |staged| blocking(move || move_content(&loaded, staged)).await;
+            self.swap(job, volume, stage).await
+        })
+        .await
+    }
+
+    /// The same with the backup's files as they are.
+    pub(super) async fn restore_files(&self, job: &Restoring<'_>, volume: &str) -> Result<()> {
+        self.swap(job, volume, async |staged| self.download(job, staged).await)
+            .await
+    }
+
+    /// `stage` creates and syncs the new content at the path that it gets.
+    async fn swap(
         &self,
-        request: &RestoreRequest,
-        target: Target,
-        staged: &Path,
-        progress: &Progress,
-        cancelled: CancellationToken,
-    ) -> Result<(Backup, Option<String>)> {
+        job: &Restoring<'_>,
+        volume: &str,
+        stage: impl AsyncFnOnce(PathBuf) -> Result<()>,
+    ) -> Result<()> {
+        let (volumes, name) = (self.0.engine.volumes().clone(), volume.to_owned());
+        let restore = Arc::new(blocking(move || Ok(volumes.begin_restore(&name)?)).await?);
+        let mut done = stage(restore.path()).await;
+        if done.is_ok() {
+            let (restore, part) = (restore.clone(), job.request.part.clone());
+            let force = job.request.force;
+            done = blocking(move || Ok(restore.commit(&part, force)?)).await;
+        }
+        close(restore).await;
+        done
+    }
+
+    async fn download(&self, job: &Restoring<'_>, into: PathBuf) -> Result<()> {
+        let (request, progress) = (job.request, job.progress);
         let task = Task::Restore {
-            choice: self.choice(request).await?,
+            choice: Choice {
+                moment: job.backup.id.clone(),
+                ..Choice::default()
+            },
             part: request.part.clone(),
-            into: staged.to_owned(),
+            into,
             ids: self.ids(),
         };
         let tell =
             |files, bytes| report_progress(progress, "Restoring", &request.volume, files, bytes);
-        match process::run(self.job(target, task), tell, progress, cancelled).await? {
-            Outcome::Restored {
-                backup,
-                damaged,
-                local_id,
-                companions,
-            } => {
-                if !companions.is_empty() {
-                    let (others, time) = (companions.join(", "), &backup.time);
-                    progress.status(format!(
-                        "Restore {others} from the same backup too: --at {time}"
-                    ));
-                }
-                if damaged > 0 {
-                    progress.status(format!(
-                        "WARNING: damaged backups were skipped ({damaged}), which may be newer: see `skep volume backup check`"
-                    ));
-                }
-                Ok((backup, local_id))
-            }
-            _ => Err(BackupFailure::Broken),
+        let work = self.job(job.target.clone(), task);
+        let outcome = process::run(work, tell, progress, job.cancelled.clone()).await?;
+        let Outcome::Restored {
+            backup,
+            damaged,
+            companions,
+        } = outcome
+        else {
+            return Err(BackupFailure::Broken);
+        };
+        if !companions.is_empty() {
+            let (others, time) = (companions.join(", "), &backup.time);
+            progress.status(format!(
+                "Restore {others} from the same backup too: --at {time}"
+            ));
         }
+        if damaged > 0 {
+            progress.status(format!(
+                "WARNING: damaged backups were skipped ({damaged}), which may be newer: see `skep volume backup check`"
+            ));
+        }
+        Ok(())
+    }
+
+    /// Copies the volume to a new local one, and returns its name.
+    async fn copy_aside(&self, volume: &str, restored: &Backup) -> Result<String> {
+        self.with_scratch(VolumeCreate::default(), async |scratch| {
+            let (content, copy) = (self.open(volume).await?, self.scratch_path(scratch)?);
+            blocking(move || {
+                let copied = TreeCopy::lenient().copy_into(content.path(), &copy);
+                copied.map_err(BackupFailure::files("set aside"))?;
+                sync(&copy)
+            })
+            .await?;
+            let aside = self.0.engine.volumes().aside_name(volume);
+            let labels = [(SET_ASIDE_LABEL.to_owned(), restored.id.clone())];
+            self.keep_as(scratch, &aside, labels.into(), "").await?;
+            Ok(aside)
+        })
+        .await
+    }
+
+    async fn check_replaceable(&self, request: &RestoreRequest, volume: &Volume) -> Result<()> {
+        if request.force {
+            self.check_subpaths(&volume.name, &request.part).await?;
+        } else {
+            self.check_unused(&volume.name).await?;
+        }
+        let sync = volume.options.as_ref().and_then(|it| it.get("sync"));
+        if sync.is_some_and(|value| value == "strict") {
+            self.check_writable(&volume.name).await?;
+        }
+        Ok(())
     }
 
     /// Refuses a volume whose writes wait for a replica.
@@ -257,11 +289,28 @@ impl Backups {
     }
 }
 
-async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> std::result::Result<T, EngineError> + Send + 'static,
-) -> Result<T> {
-    let done = skep_async::spawn_blocking(work).await;
-    Ok(done.map_err(|_| BackupFailure::Broken)??)
+/// Creates the directory `to` with the content and the attributes of `from`. What cannot be renamed is copied.
+fn move_content(from: &Path, to: PathBuf) -> Result<()> {
+    let rename_all = || -> std::io::Result<()> {
+        std::fs::create_dir(&to)?;
+        for entry in std::fs::read_dir(from)?.collect::<Vec<_>>() {
+            let entry = entry?;
+            match std::fs::rename(entry.path(), to.join(entry.file_name())) {
+                Err(error) if error.kind() == std::io::ErrorKind::CrossesDevices => break,
+                renamed => renamed?,
+            }
+        }
+        Ok(())
+    };
+    rename_all().map_err(BackupFailure::files("move"))?;
+    let copied = TreeCopy::lenient().copy_into(from, &to);
+    copied.map_err(BackupFailure::files("copy"))?;
+    sync(&to)
+}
+
+fn sync(path: &Path) -> Result<()> {
+    let synced = std::fs::File::open(path).and_then(|folder| Ok(rustix::fs::syncfs(folder)?));
+    synced.map_err(BackupFailure::files("sync"))
 }
 
 /// Says what to change if a volume with a size limit is full.

@@ -47,6 +47,7 @@ pub(super) async fn run(backups: Backups, stop: CancellationToken) {
     let mut running = JoinSet::new();
     let mut busy = BTreeMap::new();
     backups.run_pending_hooks().await;
+    backups.adopt_identities().await;
     backups.read(&sources);
     let mut credentials_error = None;
     loop {
@@ -255,7 +256,14 @@ impl Backups {
             .status
             .degrade_after(interval.unwrap_or_default().max(SLOT_TIME), cause);
         let progress = Progress::none();
-        let made = self.make_by(By::Schedule, &volume, &policy, target, &progress, stop);
+        let made = self.make_by(
+            By::Schedule,
+            &volume,
+            &policy,
+            target,
+            &progress,
+            stop.clone(),
+        );
         let mut made = std::pin::pin!(made);
         let made = match tokio::time::timeout(SLOT_TIME, &mut made).await {
             Ok(made) => made,
@@ -264,8 +272,14 @@ impl Backups {
                 made.await
             }
         };
+        if made.is_ok() && policy.database.is_tested_weekly {
+            self.test_if_due(&volume, stop).await;
+        }
         match made {
             Ok(made) => match made.missing.or(made.inconsistency) {
+                None if made.warning.is_some() => {
+                    tracing::warn!(volume.name = %volume, "volume backup completed, but files were written to meanwhile");
+                }
                 None => tracing::info!(volume.name = %volume, "volume backup completed"),
                 Some(missing) => {
                     tracing::error!(volume.name = %volume, error = %missing, "volume backup failed for some files");

@@ -43,6 +43,7 @@ impl Backups {
     pub(super) async fn source(
         &self,
         volumes: &[String],
+        wants_snapshot: bool,
         progress: &Progress,
         cancelled: &CancellationToken,
     ) -> Result<Source> {
@@ -57,7 +58,10 @@ impl Backups {
                 data: content.path().to_owned(),
             })
         });
-        let Some(mounted) = mounted.collect::<Option<Vec<_>>>() else {
+        let Some(mounted) = mounted
+            .collect::<Option<Vec<_>>>()
+            .filter(|_| wants_snapshot)
+        else {
             let failure = None;
             return Ok(Source::Live { contents, failure });
         };

@@ -6,7 +6,7 @@ use skep_restic::{Backup, Timestamp};
 use time::OffsetDateTime;
 
 use super::policy::BackupPolicy;
-use super::records::Record;
+use super::records::{Record, RestoreTest};
 use super::{Backups, LastBackup, credentials};
 
 /// `Status.Backup` of a volume.
@@ -22,6 +22,11 @@ struct Status {
     /// Why the last one failed, or there will be none.
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<String>,
+    /// Why the files of the last one may not fit together.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    warning: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    last_test: Option<RestoreTest>,
     #[serde(skip_serializing_if = "Option::is_none")]
     last_try: Option<Timestamp>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -68,6 +73,8 @@ impl Backups {
             },
             schedule: policy.schedule,
             keep: policy.keep,
+            warning: record.warning,
+            last_test: record.test,
             last_try: record.begun,
             last: record.backup,
             last_check: record.check.map(|check| check.time),
@@ -129,7 +136,8 @@ impl Backups {
                 .filter(|_| !self.0.engine.volumes().is_closed(&volume));
             let error = policy.and_then(|it| it.problem.clone()).or(failure);
             // The user who starts a manual backup sees its error directly.
-            if let Some(error) = error.as_ref().filter(|_| policy.is_some()) {
+            let is_problem = policy.is_some() || record.test_error().is_some();
+            if let Some(error) = error.as_ref().filter(|_| is_problem) {
                 let failure = self.0.status.degrade(format!("volume {volume}: {error}"));
                 failures.push(failure.about("volumes", &volume));
             }

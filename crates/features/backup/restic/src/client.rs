@@ -4,10 +4,11 @@ use std::io;
 use std::process::Stdio;
 use std::time::Duration;
 
-use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
+use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, BufWriter, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 
 use crate::error::FailureKind;
+use crate::input::MAX_FRAME_BYTES;
 use crate::job::{Event, Job};
 
 /// How long the worker may take to exit. Its own timeout is shorter.
@@ -22,7 +23,41 @@ pub struct Running {
     events: Lines<BufReader<ChildStdout>>,
 }
 
+/// Sends a backup's dump to its worker. Dropping it cancels the job, so it has to live until that has ended.
+#[derive(Debug)]
+pub struct DumpWriter(BufWriter<ChildStdin>);
+
+impl DumpWriter {
+    /// # Errors
+    /// The worker has exited. Its last event says why.
+    pub async fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
+        for frame in bytes.chunks(MAX_FRAME_BYTES) {
+            let length = u32::try_from(frame.len()).map_err(io::Error::other)?;
+            self.0.write_u32_le(length).await?;
+            self.0.write_all(frame).await?;
+        }
+        Ok(())
+    }
+
+    /// Declares the dump complete. Without this the worker writes no snapshot.
+    ///
+    /// # Errors
+    /// As [`Self::write`].
+    pub async fn finish(&mut self) -> io::Result<()> {
+        self.0.write_u32_le(0).await?;
+        self.0.flush().await
+    }
+}
+
 impl Running {
+    /// The worker's input, for a backup with a dump. It can be taken once.
+    pub fn take_dump_writer(&mut self) -> Option<DumpWriter> {
+        let input = self.input.take()?;
+        // A larger pipe saves context switches. The default works too.
+        let _ = rustix::pipe::fcntl_setpipe_size(&input, MAX_FRAME_BYTES);
+        Some(DumpWriter(BufWriter::with_capacity(MAX_FRAME_BYTES, input)))
+    }
+
     /// Starts this program as `role`, in which it has to call [`crate::worker::main`].
     ///
     /// # Errors

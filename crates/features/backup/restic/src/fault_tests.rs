@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use crate::error::BackupError;
 use crate::repository::{Choice, Lock, LockKind, Repository, Snapshot};
 use crate::store::{self, FileKind, Store};
-use crate::write::{self, Progress, Source};
+use crate::write::{self, NewBackup, Progress};
 use crate::{Credentials, Destination, IdMap, prune, read};
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -112,18 +112,14 @@ fn back_up(repository: &Arc<Repository>, dir: &Path, name: &str, texts: &[&str])
     for (number, text) in texts.iter().enumerate() {
         fs::write(folder.join(number.to_string()), text).unwrap();
     }
-    let source = Source {
-        folder: &folder,
-        name,
-        local_id: "1",
-        host: "host",
-        replicas: None,
-        ids: &IdMap::default(),
-        snapshot: None,
-        image_size: None,
-        is_manual: false,
+    let source = NewBackup {
+        folder,
+        volume: name.to_owned(),
+        local_id: "1".to_owned(),
+        ..NewBackup::default()
     };
-    let made = write::backup(repository, &source, &Progress::default());
+    let (mut no_dump, progress) = (std::io::empty(), Progress::default());
+    let made = write::backup(repository, &source, "host", &mut no_dump, &progress);
     made.unwrap().snapshot
 }
 

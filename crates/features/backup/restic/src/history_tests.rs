@@ -8,13 +8,15 @@ use crate::repository::{Choice, Origin, Replicas, Snapshot};
 use crate::{Retention, Timestamp};
 
 /// Snapshots of `/db` an hour apart, from words such as `a:local`, `b:X` (replicated, with the id X), `a:old` (untagged)
-/// and `a:restic`. `a:local2` is of another local volume. A `!` at the end marks an incomplete one.
+/// and `a:restic`. `a:local2` is of another local volume, and `a:local2=db` of one with the identity `db`. A `!` at the end marks an incomplete one.
 fn snapshots(words: &str) -> Vec<Snapshot> {
     let snapshot = |(number, word): (u8, &str)| {
         let (host, kind) = word.trim_end_matches('!').split_once(':').unwrap();
+        let (kind, identity) = kind.split_once('=').unwrap_or((kind, ""));
         let replicas = replicas(kind, "");
         let replicas = Some(&replicas).filter(|_| !kind.starts_with("local"));
-        let mut tags = Snapshot::tags_of(replicas, kind, word.ends_with('!'));
+        let mut tags = Snapshot::tags_of(replicas, &format!("{host}:{kind}"), word.ends_with('!'));
+        tags.extend((!identity.is_empty()).then(|| Snapshot::identity_tag(identity)));
         if matches!(kind, "old" | "restic") {
             tags.clear();
         }
@@ -102,6 +104,73 @@ fn a_host_without_the_volume_never_takes_an_outdated_backup() {
     assert!(refused.to_string().contains("--host"), "{refused}");
 }
 
+/// Restores on host a. `here` is its volume, such as `a:local2=db`, or empty. Returns a snapshot's number or the refusal.
+fn restored(words: &str, here: &str) -> Result<u8, String> {
+    let (local_id, identity) = here.split_once('=').unwrap_or_default();
+    let choice = Choice {
+        volume: "db".to_owned(),
+        identity: identity.to_owned(),
+        local_id: local_id.to_owned(),
+        was_elsewhere: here.is_empty(),
+        ..Choice::default()
+    };
+    let all = snapshots(words);
+    let found = choice.find(&all, "a").map(|it| it.id.bytes()[0]);
+    found.map_err(|error| error.to_string())
+}
+
+#[test]
+fn a_local_volume_has_one_history_over_moves_restores_and_hosts() {
+    let is_refused = |words, here, why: &str| {
+        let refusal = restored(words, here).unwrap_err();
+        assert!(refusal.contains(why), "{words}: {refusal}");
+    };
+    // It has moved, also there and back, or was restored.
+    assert_eq!(restored("b:local=X c:local=X", ""), Ok(1));
+    assert_eq!(restored("a:local=X b:local=X", "a:local2=X"), Ok(1));
+    assert_eq!(restored("a:local=X b:local=X a:local2=X", ""), Ok(2));
+    assert_eq!(restored("a:local=X a:local2=X", "a:local2=X"), Ok(1));
+    assert_eq!(restored("b:old b:local c:local=b:local", ""), Ok(2));
+    // Another node's namesake, and a backup that was restored beside its original.
+    assert_eq!(restored("b:local=X c:local=Y", "a:local=X"), Ok(0));
+    is_refused("b:local=X c:local=Y", "", "--host");
+    assert_eq!(restored("a:local=X b:local=X", "a:local=X"), Ok(0));
+    is_refused("b:local=X c:local=X b:local=X", "", "--host");
+    // It was created again. The refusal ends when the earlier volume is restored.
+    is_refused("a:local=X a:local2=Y", "a:local2=Y", "created again");
+    assert_eq!(restored("a:local=X a:local2=Y", "a:local2=X"), Ok(0));
+    assert_eq!(
+        restored("a:local=X a:local2=Y a:local2=X", "a:local2=X"),
+        Ok(2)
+    );
+}
+
+#[test]
+fn identities_remove_no_backup_that_would_be_kept_without_them_and_releases_keep_theirs() {
+    let mut retention = Retention {
+        is_known_repository: true,
+        ..Retention::default()
+    };
+    let kinds = ["a:local", "a:local2", "b:local", "a:old", "a:local!"];
+    for seed in 0..200_u32 {
+        let digest = Id::of(&seed.to_le_bytes());
+        let random = digest
+            .bytes()
+            .iter()
+            .map(|it| kinds[usize::from(*it) % kinds.len()]);
+        let plain = Vec::from_iter(random.chain(["a:local"])).join(" ");
+        let tagged = plain
+            .replace("local2", "LOCAL2=X")
+            .replace("local", "local=X");
+        let tagged = snapshots(&tagged.replace("LOCAL", "local"));
+        let removed = expired(&snapshots(&plain), "3", &retention);
+        assert_eq!(expired(&tagged, "3", &retention), removed, "seed {seed}");
+    }
+    let all = snapshots("a:local a:local a:local");
+    retention.of_releases = vec![all[1].id.to_string()];
+    assert_eq!(expired(&all, "1", &retention), [0]);
+}
+
 /// The numbers of the snapshots that are removed after the last one.
 fn expired(all: &[Snapshot], keep: &str, retention: &Retention) -> Vec<u8> {
     let keep: RetentionPolicy = keep.parse().unwrap();
@@ -140,6 +209,7 @@ fn no_foreign_or_incomplete_snapshot_changes_which_complete_ones_are_kept() {
         created: None,
         manual_hours: 48,
         is_known_repository: true,
+        of_releases: Vec::new(),
     };
     let kinds = ["a:X", "b:X", "a:X!", "a:Y", "a:restic", "b:local", "c:old"];
     for seed in 0..300_u32 {

@@ -1,5 +1,6 @@
 //! The backup worker's protocol: a job and its events, as JSON, one line each.
 
+use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -9,9 +10,9 @@ use crate::check::{Checked, Subset, check};
 use crate::destination::{Credentials, Destination};
 use crate::error::{BackupError, FailureKind, Result};
 use crate::ids::IdMap;
-use crate::repository::{Choice, Replicas, Repository, Snapshot, VolumeSnapshot};
+use crate::repository::{Choice, Repository, Snapshot};
 use crate::retention::Retention;
-use crate::write::{Progress, Source};
+use crate::write::{NewBackup, Progress};
 use crate::{host_name, prune, read, write};
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -27,21 +28,11 @@ pub struct Job {
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum Task {
-    Backup {
-        volume: String,
-        /// Tells a local volume from earlier ones of its name.
+    Backup(NewBackup),
+    /// Stores the backup with this id once more, as this host's newest, and lists that. No data is copied.
+    Repeat {
+        id: String,
         local_id: String,
-        replicas: Option<Replicas>,
-        folder: PathBuf,
-        ids: IdMap,
-        /// The repository that was there the last time. Without one, a new one is made where there is none.
-        repository: Option<String>,
-        /// Set if the folder is a snapshot.
-        snapshot: Option<VolumeSnapshot>,
-        /// What [`Backup::image_size`] is to say.
-        image_size: Option<String>,
-        /// No schedule has started it.
-        is_manual: bool,
     },
     /// Lists the one backup that a restore would take.
     Find(Choice),
@@ -95,6 +86,8 @@ pub enum Outcome {
         is_first: bool,
         /// Names files that could not be read, with the reasons.
         missing: Option<String>,
+        /// A file that was written to during the backup.
+        changed: Option<String>,
         /// How many packs the index names that the repository lacks. Older backups may need them.
         missing_packs: usize,
         /// The ids of the snapshots that were listed when the backup began. A prune checks its own listing against them.
@@ -104,8 +97,6 @@ pub enum Outcome {
         backup: Backup,
         /// How many snapshots could not be read. One of them may be a later backup of the volume.
         damaged: usize,
-        /// The id of the local volume that the backup was made of.
-        local_id: Option<String>,
         /// The other volumes of the same snapshot.
         companions: Vec<String>,
     },
@@ -142,6 +133,12 @@ pub struct Backup {
     /// Of a volume of the driver `skep` that is not replicated: its option `size`, which may be empty.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image_size: Option<String>,
+    /// The identity of the local volume that it is of.
+    #[serde(rename = "VolumeID", default, skip_serializing_if = "Option::is_none")]
+    pub identity: Option<String>,
+    /// If it has a dump: the preset or command that loads it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub load: Option<String>,
 }
 
 impl Backup {
@@ -160,39 +157,18 @@ impl Backup {
             incomplete: snapshot.is_incomplete(),
             damaged: false,
             image_size: snapshot.image_size().map(str::to_owned),
+            identity: snapshot.identity().map(str::to_owned),
+            load: snapshot.load().map(str::to_owned),
         }
     }
 }
 
 impl Job {
-    /// Runs the job. Blocks.
-    pub(crate) fn run(&self, progress: &Progress) -> Result<Outcome> {
+    /// Runs the job. Only a backup with a dump reads `input`. Blocks.
+    pub(crate) fn run(&self, input: &mut dyn Read, progress: &Progress) -> Result<Outcome> {
         let destination = Destination::parse(&self.destination)?;
         match &self.task {
-            Task::Backup {
-                volume,
-                local_id,
-                replicas,
-                folder,
-                ids,
-                repository,
-                snapshot,
-                image_size,
-                is_manual,
-            } => {
-                let source = Source {
-                    folder,
-                    name: volume,
-                    local_id,
-                    host: &host_name(),
-                    replicas: replicas.as_ref(),
-                    ids,
-                    snapshot: snapshot.as_ref(),
-                    image_size: image_size.as_deref(),
-                    is_manual: *is_manual,
-                };
-                self.back_up(&destination, &source, repository.as_deref(), progress)
-            }
+            Task::Backup(new) => self.back_up(&destination, new, input, progress),
             Task::Restore {
                 choice,
                 part,
@@ -203,6 +179,11 @@ impl Job {
                 let all = Snapshot::readable(&Repository::open(&destination, &self.credentials)?)?;
                 let found = choice.find(&all.files, &host_name())?;
                 Ok(Outcome::List(vec![Backup::of(found)]))
+            }
+            Task::Repeat { id, local_id } => {
+                let repository = Arc::new(Repository::open(&destination, &self.credentials)?);
+                let repeated = write::repeat(&repository, id, local_id, &host_name(), progress)?;
+                Ok(Outcome::List(vec![Backup::of(&repeated)]))
             }
             Task::List => self.list(&destination),
             Task::Check(data) => {
@@ -238,11 +219,11 @@ impl Job {
     fn back_up(
         &self,
         destination: &Destination,
-        source: &Source<'_>,
-        known: Option<&str>,
+        new: &NewBackup,
+        dump: &mut dyn Read,
         progress: &Progress,
     ) -> Result<Outcome> {
-        let (repository, is_first) = match known {
+        let (repository, is_first) = match new.repository {
             None => Repository::open_or_create(destination, &self.credentials)?,
             Some(_) => match Repository::open(destination, &self.credentials) {
                 // As when a share is not mounted: the disk below it would fill with backups.
@@ -253,12 +234,13 @@ impl Job {
             },
         };
         let repository = Arc::new(repository);
-        let made = write::backup(&repository, source, progress)?;
+        let made = write::backup(&repository, new, &host_name(), dump, progress)?;
         Ok(Outcome::Made {
             backup: Backup::of(&made.snapshot),
             repository: repository.id().to_string(),
             is_first,
             missing: made.missing,
+            changed: made.changed,
             missing_packs: made.missing_packs,
             earlier: made.earlier,
         })
@@ -278,7 +260,6 @@ impl Job {
         Ok(Outcome::Restored {
             backup,
             damaged,
-            local_id: snapshot.local_id().map(str::to_owned),
             companions: snapshot.companions().map(str::to_owned).collect(),
         })
     }

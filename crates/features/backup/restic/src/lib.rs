@@ -5,7 +5,7 @@
 //!
 //! A module uses only those below it:
 //!
-//! - `client`, `worker` - the daemon's side of a job, and the process that does it.
+//! - `client`, `worker` - the daemon's side of a job, and the process that does it; `input` - the dump between them.
 //! - `job` - what can be asked for.
 //! - `prune` - removes old backups; `retention`, `retention_policy` - which these are.
 //! - `check` - verifies a repository.
@@ -23,6 +23,7 @@ mod format;
 #[doc(hidden)]
 pub mod fuzz;
 mod ids;
+mod input;
 mod job;
 mod parallel;
 mod progress;
@@ -35,16 +36,16 @@ pub mod worker;
 mod write;
 
 pub use check::{Checked, Subset};
-pub use client::Running;
+pub use client::{DumpWriter, Running};
 pub use destination::{Credentials, Destination, VARIABLES};
 pub use error::{BackupError, FailureKind};
-pub use format::reserved::RESERVED_NAMES;
+pub use format::reserved::{DUMP_FILE, RESERVED_NAMES};
 pub use format::timestamp::Timestamp;
 pub use ids::{IdMap, IdRange};
 pub use job::{Backup, Event, Job, Outcome, Task};
 pub use repository::{Choice, Replicas, VolumeSnapshot};
 pub use retention::Retention;
-pub use write::Progress;
+pub use write::{Dump, NewBackup, Progress};
 
 fn host_name() -> String {
     let name = rustix::system::uname();
@@ -53,6 +54,8 @@ fn host_name() -> String {
 
 #[cfg(test)]
 mod damage_tests;
+#[cfg(test)]
+mod dump_tests;
 #[cfg(test)]
 mod fault_tests;
 #[cfg(test)]

@@ -20,6 +20,8 @@ pub struct Retention {
     pub is_known_repository: bool,
     /// For so long a manual backup is kept and not counted. It also removes no backup that is younger.
     pub manual_hours: u32,
+    /// The ids of the backups that releases need for a rollback.
+    pub of_releases: Vec<String>,
 }
 
 impl Retention {
@@ -69,6 +71,7 @@ impl Retention {
             }
         }
 
+        own.retain(|it| !self.of_releases.contains(&it.id.to_string()));
         own.retain(|it| !kept.contains(&it.id) && (self.is_known_repository || has_id(it)));
         own.iter().map(|it| it.id).collect()
     }

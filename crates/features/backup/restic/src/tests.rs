@@ -22,7 +22,7 @@ impl Fixture {
         self.dir.path().join(name)
     }
 
-    fn job(&self, task: Task) -> Job {
+    pub fn job(&self, task: Task) -> Job {
         let password = ("RESTIC_PASSWORD".to_owned(), "secret".to_owned());
         Job {
             destination: self.path("repo").display().to_string(),
@@ -33,7 +33,9 @@ impl Fixture {
     }
 
     pub fn run(&self, task: Task) -> Result<Outcome, String> {
-        let done = self.job(task).run(&Progress::default());
+        let done = self
+            .job(task)
+            .run(&mut std::io::empty(), &Progress::default());
         done.map_err(|error| error.to_string())
     }
 
@@ -42,17 +44,13 @@ impl Fixture {
     }
 
     pub fn back_up_as(&self, volume: &str, snapshot: Option<VolumeSnapshot>) -> Backup {
-        let task = Task::Backup {
+        let task = Task::Backup(NewBackup {
             snapshot,
-            image_size: None,
-            is_manual: false,
             volume: volume.to_owned(),
             local_id: "1".to_owned(),
-            replicas: None,
             folder: self.path("data"),
-            ids: IdMap::default(),
-            repository: None,
-        };
+            ..NewBackup::default()
+        });
         let Ok(Outcome::Made {
             backup, missing, ..
         }) = self.run(task)
@@ -111,7 +109,7 @@ fn describe(root: &Path) -> Vec<String> {
     lines
 }
 
-fn noise(length: usize, mut state: u64) -> Vec<u8> {
+pub(crate) fn noise(length: usize, mut state: u64) -> Vec<u8> {
     let next = || {
         state = state
             .wrapping_mul(6_364_136_223_846_793_005)
@@ -267,23 +265,21 @@ fn a_missing_password_or_repository_is_reported() {
     fixture.back_up();
     let mut job = fixture.job(Task::List);
     job.credentials = Credentials::of([("RESTIC_PASSWORD".to_owned(), "guess".to_owned())]);
-    let error = job.run(&Progress::default()).unwrap_err();
+    let error = job
+        .run(&mut std::io::empty(), &Progress::default())
+        .unwrap_err();
     assert_eq!(
         error.to_string(),
         format!("wrong password for the backups in {repo}")
     );
     fs::remove_dir_all(&repo).unwrap();
-    let again = fixture.run(Task::Backup {
+    let again = fixture.run(Task::Backup(NewBackup {
         volume: "data".to_owned(),
         local_id: "1".to_owned(),
-        replicas: None,
         folder: fixture.path("data"),
-        ids: IdMap::default(),
         repository: Some("some".to_owned()),
-        snapshot: None,
-        image_size: None,
-        is_manual: false,
-    });
+        ..NewBackup::default()
+    }));
     assert!(
         again
             .unwrap_err()

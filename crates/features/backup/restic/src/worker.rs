@@ -1,6 +1,6 @@
 //! The worker process that runs one job. It reads the job from its standard input, and cancels it when that closes.
 
-use std::io::{self, BufRead as _, Read as _, Write as _};
+use std::io::{self, BufRead as _, Write as _};
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -8,6 +8,7 @@ use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::Duration;
 
 use crate::error::FailureKind;
+use crate::input::{DumpReader, pass_frames};
 use crate::job::{Event, Job};
 use crate::write::Progress;
 
@@ -29,15 +30,15 @@ pub fn main() -> ExitCode {
     let (done, ended) = channel();
     let (cancelled, work) = (progress.clone(), progress.clone());
     let cancel = done.clone();
+    let (frames, mut dump) = DumpReader::new();
     std::thread::spawn(move || {
-        // No more input follows: this waits for end of file.
-        let _ = io::stdin().lock().read(&mut [0]);
+        pass_frames(io::stdin().lock(), frames);
         cancelled.cancel();
         std::thread::sleep(END_TIMEOUT);
         let _ = cancel.send(None);
     });
     std::thread::spawn(move || {
-        let event = match job.run(&work) {
+        let event = match job.run(&mut dump, &work) {
             Ok(outcome) => Event::Done(Box::new(outcome)),
             Err(error) => Event::Failed {
                 kind: error.kind(),

@@ -7,7 +7,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use skep_engine::adopted::AdoptedVolume;
-use skep_engine::volume::{ANONYMOUS, DRIVER, Volumes};
+use skep_engine::volume::{ANONYMOUS, DRIVER, RESTORED, Volumes};
 use skep_objects::INCOMING_LABEL;
 use skep_objects::api::volume::Volume;
 use skep_objects::local_data::storage::Storage;
@@ -87,7 +87,7 @@ fn last_change(directory: &Path) -> i64 {
 pub fn of_volume(volumes: &Volumes, name: &str) -> Option<Content> {
     let volume = volumes.stored(name)?;
     let is_replicated = volume.driver == DRIVER && volume.scope == "global";
-    let is_incomplete = has_label(&volume, INCOMING_LABEL) || volumes.is_incomplete(name);
+    let is_incomplete = has_label(&volume, INCOMING_LABEL);
     if has_label(&volume, ANONYMOUS) || is_incomplete || is_replicated {
         return None;
     }
@@ -111,6 +111,8 @@ pub fn of_volume(volumes: &Volumes, name: &str) -> Option<Content> {
     content.is_used = !volumes.users_of(name).is_empty();
     // An image may not be mounted, and a running container may write at any time.
     content.is_empty &= volume.driver != DRIVER && !content.is_used;
+    // An empty backup is data too, and a task waits for it.
+    content.is_empty &= volumes.origin(name).as_deref() != Some(RESTORED);
     Some(content)
 }
 

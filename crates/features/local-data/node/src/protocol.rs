@@ -6,6 +6,7 @@
 //! Step::Install -> Answer
 //! ```
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -19,6 +20,9 @@ pub struct Offer {
     pub id: String,
     /// Each with the bytes that it occupies.
     pub volumes: Vec<(VolumeCreate, u64)>,
+    /// What the backups of these volumes call them, by name.
+    #[serde(default)]
+    pub identities: BTreeMap<String, String>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]

@@ -1,5 +1,6 @@
 //! The source of a move: it copies the volumes in rounds, and sets them aside after the commit.
 
+use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -187,6 +188,7 @@ fn offer(
     let mut offer = Offer {
         id: id.to_owned(),
         volumes: Vec::new(),
+        identities: BTreeMap::new(),
     };
     for volume in assignment
         .volumes
@@ -199,6 +201,9 @@ fn offer(
             return Err(format!("volume {} is not in skep's own directory", volume.name).into());
         }
         let content = volumes.open_content(&volume.name, &format!("{USER}-{id}"))?;
+        if let Some(identity) = volumes.identity(&volume.name) {
+            offer.identities.insert(volume.name.clone(), identity);
+        }
         let spec = VolumeCreate {
             name: volume.name,
             driver: volume.driver,

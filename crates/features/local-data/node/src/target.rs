@@ -137,6 +137,9 @@ fn install(context: &Context, offer: &Offer, copies: Vec<Incoming<'_>>) -> Resul
     assignment.ok_or("the move was cancelled")?;
     for (mut copy, (spec, _)) in copies.into_iter().zip(&offer.volumes) {
         copy.open = None;
+        if let Some(identity) = offer.identities.get(&spec.name) {
+            volumes.set_identity(&copy.name, identity)?;
+        }
         if volumes.stored(&spec.name).is_some() {
             let aside = volumes.set_aside(&spec.name, &offer.id)?;
             info!(

@@ -14,11 +14,13 @@ use skep_objects::labels::STACK;
 use skep_objects::swarmkit::TaskState;
 use skep_objects::timestamp::timestamp;
 use skep_store::records::{NamedRecord as _, Record as _};
-use skep_store::{Event, Object, TxError, UpdateError, View};
+use skep_store::{Event, Object, UpdateError};
 
+use crate::data_steps;
 use crate::health::millis;
 use crate::records::{Progress, Result};
 use crate::rollout::{Failure, Next, Rollout};
+use crate::volume_jobs::VolumeJobs;
 use crate::{rollback, specs};
 
 /// Collects the events of many tasks for one look at the release.
@@ -34,7 +36,7 @@ pub trait TaskOutput: std::fmt::Debug + Send + Sync + 'static {
     async fn last_lines(&self, task: &str) -> String;
 }
 
-pub async fn run(term: &Term, output: &dyn TaskOutput) -> Result<()> {
+pub async fn run(term: &Term, output: &dyn TaskOutput, volumes: &dyn VolumeJobs) -> Result<()> {
     let (view, mut watch) = term.store.watch();
     // The doctor reports unreadable records.
     let mut found = Vec::from_iter(Progress::all(&view).flatten());
@@ -47,7 +49,9 @@ pub async fn run(term: &Term, output: &dyn TaskOutput) -> Result<()> {
             .map(|it| it.name())
         {
             if names.insert(name.clone()) {
-                running.push(async move { carry_out(term, output, &name).await.map(|()| name) });
+                running.push(async move {
+                    carry_out(term, output, volumes, &name).await.map(|()| name)
+                });
             }
         }
         tokio::select! {
@@ -58,32 +62,30 @@ pub async fn run(term: &Term, output: &dyn TaskOutput) -> Result<()> {
             Some(name) = running.next() => {
                 // A stack that is removed and deployed again reuses the name.
                 let name = name?;
-                found.extend(load(&term.store.view(), &name)?);
+                found.extend(Progress::if_running(&term.store.view(), &name)?);
                 names.remove(&name);
             }
         }
     }
 }
 
-/// The release, unless it has ended.
-fn load(view: &View, name: &str) -> Result<Option<Progress>> {
-    Ok(Progress::get(view, name)
-        .map_err(TxError::from)?
-        .filter(Progress::is_running))
-}
-
-async fn carry_out(term: &Term, output: &dyn TaskOutput, name: &str) -> Result<()> {
+async fn carry_out(
+    term: &Term,
+    output: &dyn TaskOutput,
+    volumes: &dyn VolumeJobs,
+    name: &str,
+) -> Result<()> {
     let now = || millis(timestamp(term.store.now()));
     let (resumed_at, mut refused_at) = (now(), None);
     let clock = Clock::of(&term.store);
     loop {
         let (view, mut watch) = term.store.watch();
-        let Some(seen) = load(&view, name)? else {
+        let Some(seen) = Progress::if_running(&view, name)? else {
             return Ok(());
         };
         drop(view);
         let advanced = term.store.update(|tx| {
-            let Some(progress) = load(tx, name)? else {
+            let Some(progress) = Progress::if_running(tx, name)? else {
                 return Ok(Next::Wait(0));
             };
             let (features, specs) = (&term.services, &progress.specs(tx)?);
@@ -113,10 +115,17 @@ async fn carry_out(term: &Term, output: &dyn TaskOutput, name: &str) -> Result<(
                 }
             }
         };
-        let pause = match next {
+        let until = match next {
             Next::Fail(failure) => return fail(term, output, &seen, failure).await,
-            Next::Wait(until) => until.saturating_sub(now()).clamp(0, MAX_SLEEP_MS),
+            Next::Wait(until) => until,
+            Next::Data(step) => {
+                match data_steps::take(term, volumes, &seen, step, resumed_at).await? {
+                    Ok(until) => until,
+                    Err(text) => return fail(term, output, &seen, Failure::of(text, None)).await,
+                }
+            }
         };
+        let pause = until.saturating_sub(now()).clamp(0, MAX_SLEEP_MS);
         let event = async {
             while watch
                 .recv()
@@ -159,7 +168,7 @@ async fn fail(
         );
     }
     let failed = term.store.update(|tx| {
-        match load(tx, &seen.name())?.filter(|it| it.options == seen.options) {
+        match Progress::if_running(tx, &seen.name())?.filter(|it| it.options == seen.options) {
             Some(progress) => {
                 rollback::fail(tx, &term.services, progress, text.trim_end().to_owned())
             }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use skep_manager::support::{Notice, keep_images};
+use skep_manager::support::{KeptBackups, Notice, keep_images};
 use skep_objects::release::{Release, State};
 use skep_objects::swarmkit::ServiceSpec;
 use skep_store::records::{NamedRecord as _, Protobuf, Record as _};
@@ -11,7 +11,7 @@ use skep_store::{StoreObject as _, Tx, TxError, View};
 use crate::health::Health;
 use crate::records::{Entry, Progress, Result, Specs};
 use crate::specs::{self, normalized, services_of};
-use crate::{objects, stacks};
+use crate::{data, objects, stacks};
 
 const KEPT_RELEASES: usize = 10;
 
@@ -45,6 +45,7 @@ pub fn add(tx: &mut Tx, progress: &mut Progress, all: &Specs) -> Result<()> {
 
 pub fn remove(tx: &mut Tx, progress: &Progress) -> std::result::Result<(), TxError> {
     keep_images(tx, &progress.name(), &[])?;
+    KeptBackups::remove_named(tx, &KeptBackups::record_name(&progress.name()))?;
     Specs::remove_named(tx, &progress.specs_name())?;
     progress.remove(tx)
 }
@@ -59,6 +60,9 @@ pub fn end(
     (release.state, release.error, release.finished) = (state, error, Some(tx.now().seconds));
     progress.final_versions = versions(tx, &progress.stack);
     progress.steps.clear();
+    for id in progress.stopped.clone() {
+        data::resume(tx, progress, &id)?;
+    }
     if progress.options.notify {
         Notice::add(tx, result_text(progress))?;
     }

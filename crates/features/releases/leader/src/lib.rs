@@ -6,6 +6,8 @@
 mod api;
 mod apply;
 mod check;
+mod data;
+mod data_steps;
 mod directory;
 mod event_loop;
 mod health;
@@ -25,7 +27,9 @@ mod start;
 mod submit;
 mod survey;
 mod timeouts;
+mod volume_jobs;
 
 pub use api::ReleasesFeature;
 pub use event_loop::TaskOutput;
 pub use service::Releases;
+pub use volume_jobs::VolumeJobs;

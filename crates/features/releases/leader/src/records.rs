@@ -50,6 +50,35 @@ pub struct Progress {
     pub created: BTreeSet<String>,
     /// The names of its secrets and configs resolve to its versions.
     pub is_activated: bool,
+    /// The backups that it makes before anything else.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub backups: Vec<VolumeBackup>,
+    /// The backups that a rollback still has to restore before anything else.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub restores: Vec<VolumeBackup>,
+    /// The ids of the services that it has stopped for that, and has not started again.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub stopped: BTreeSet<String>,
+}
+
+/// The backup of one volume before a release.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VolumeBackup {
+    pub volume: String,
+    /// The service that writes to it.
+    pub service: String,
+    /// 0 if the volume is no slot's local data.
+    pub slot: u64,
+    /// Empty for a replicated volume.
+    pub node: String,
+    /// `None` until it is made.
+    pub id: Option<String>,
+    /// In a rollback: the repository has it, so the services can be stopped.
+    #[serde(default)]
+    pub is_found: bool,
+    /// In the release that has made it: a rollback has restored this backup, or an earlier one.
+    #[serde(default)]
+    pub is_undone: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -129,6 +158,12 @@ impl Progress {
         Ok(Self::of_stack(view, stack)?
             .into_iter()
             .find(Self::is_running))
+    }
+
+    /// The release with this record name, unless it has ended.
+    pub fn if_running(view: &View, name: &str) -> Result<Option<Self>> {
+        let stored = Self::get(view, name).map_err(TxError::from)?;
+        Ok(stored.filter(Self::is_running))
     }
 
     pub fn is_running(&self) -> bool {

@@ -12,7 +12,7 @@ use crate::apply::{is_rolled_back, prepare_rollback};
 use crate::records::{Progress, Result, Specs, Stage};
 use crate::stacks::unstored_directories;
 use crate::start::{NewRelease, supersede};
-use crate::{history, objects, plan, specs};
+use crate::{data, history, objects, plan, specs};
 
 /// Returns the rollback's number.
 pub fn by_request(
@@ -22,7 +22,7 @@ pub fn by_request(
     request: &RollbackRequest,
 ) -> Result<u64> {
     let before = history::current_specs(tx, stack)?;
-    if request.release.is_none() {
+    if request.release.is_none() && !request.data {
         refuse_skipping(tx, stack)?;
     }
     let number = roll_back(tx, features, stack, request)?;
@@ -45,6 +45,10 @@ fn roll_back(
             releases.iter().find(|it| it.release.number == number),
             format!("release {number}"),
         ),
+        None if request.data => (
+            data::default_target(stack, &releases)?,
+            "good release from before its last backup".to_owned(),
+        ),
         None => (
             history::last_good(tx, &releases)?,
             "earlier good release".to_owned(),
@@ -52,6 +56,10 @@ fn roll_back(
     };
     let target =
         target.ok_or_else(|| ControlError::Precondition(format!("stack {stack} has no {what}")))?;
+    let mut restores = Vec::new();
+    if request.data {
+        restores = data::plan_restores(tx, &releases, target)?;
+    }
     let (wanted, mut all) = (target.specs(tx)?, target.specs(tx)?);
     let current = history::current_specs(tx, stack)?;
     history::add_current(tx, stack, &current, false)?;
@@ -77,10 +85,11 @@ fn roll_back(
     log.extend(
         left.map(|path| format!("Leaving {path} as it is, because it is writable and in place")),
     );
+    let with = if request.data { " with data" } else { "" };
     let release = NewRelease {
         options: Options {
             request_id: request.request_id.clone(),
-            description: format!("rollback to {}", target.release.number),
+            description: format!("rollback to {}{with}", target.release.number),
             timeout_seconds: request.timeout_seconds,
             origin: request.origin.clone(),
             notify: request.notify,
@@ -89,6 +98,7 @@ fn roll_back(
         specs: all,
         steps,
         log,
+        restores,
         ..NewRelease::default()
     };
     let number = release.begin(tx, features, stack)?;

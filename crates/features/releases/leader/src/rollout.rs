@@ -13,6 +13,7 @@ use skep_store::records::NamedRecord as _;
 use skep_store::{Tx, View};
 
 use crate::apply::{Applier, is_paused, is_rolled_back};
+use crate::data::{self, DataStep};
 use crate::health::{self, Health, created_at, millis};
 use crate::records::{Progress, Result, Specs, Stage, Step};
 use crate::{history, objects, restored_files, specs};
@@ -24,6 +25,8 @@ const MAX_CHANGES: usize = 20;
 pub enum Next {
     /// Until an event of the stack, or this time.
     Wait(i64),
+    /// It takes long, and so runs outside the transaction.
+    Data(DataStep),
     Fail(Failure),
 }
 
@@ -61,6 +64,10 @@ impl Failure {
 impl Rollout<'_> {
     pub fn advance(mut self, tx: &mut Tx) -> Result<Next> {
         let (now, before) = (millis(tx.now()), self.progress.steps.clone());
+        if let Some(step) = data::next_step(tx, &mut self.progress, self.specs)? {
+            self.progress.put(tx)?;
+            return Ok(Next::Data(step));
+        }
         let mut steps = before.clone();
         for step in &mut steps {
             if let Some(end) = self.observe(tx, step, now)? {

@@ -18,6 +18,7 @@ use tonic::service::RoutesBuilder;
 use crate::event_loop::{self, TaskOutput};
 use crate::records::{Progress, Source, Specs};
 use crate::server::Server;
+use crate::volume_jobs::VolumeJobs;
 use crate::{history, specs, stacks};
 
 /// The leader's service.
@@ -25,13 +26,15 @@ use crate::{history, specs, stacks};
 pub struct Releases {
     term: LeaderPart<Term>,
     output: Box<dyn TaskOutput>,
+    volumes: Box<dyn VolumeJobs>,
 }
 
 impl Releases {
-    pub fn new(output: impl TaskOutput) -> Self {
+    pub fn new(output: impl TaskOutput, volumes: impl VolumeJobs) -> Self {
         Self {
             term: LeaderPart::new("the deployment of stacks"),
             output: Box::new(output),
+            volumes: Box::new(volumes),
         }
     }
 }
@@ -49,7 +52,7 @@ impl LeaderService for Releases {
     async fn run(&self, term: &Term, status: &StatusHandle) -> Result<(), ServiceError> {
         self.term.set(Some(Arc::new(term.clone())));
         status.succeeded();
-        let work = event_loop::run(term, &*self.output);
+        let work = event_loop::run(term, &*self.output, &*self.volumes);
         Ok(term
             .stop
             .run_until_cancelled(work)

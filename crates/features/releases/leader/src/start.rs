@@ -9,7 +9,7 @@ use skep_objects::release::{Options, Origin, Release, State};
 use skep_store::{StoreObject as _, Tx};
 
 use crate::health::millis;
-use crate::records::{Progress, Result, Specs, Stage, Step};
+use crate::records::{Progress, Result, Specs, Stage, Step, VolumeBackup};
 use crate::specs::{self, services_of};
 use crate::{check, history};
 
@@ -28,6 +28,8 @@ pub struct NewRelease {
     pub created: BTreeSet<String>,
     /// Its first lines.
     pub log: Vec<String>,
+    pub backups: Vec<VolumeBackup>,
+    pub restores: Vec<VolumeBackup>,
 }
 
 /// A correction must not have to wait for the timeout of the release that it corrects. Returns a line for the new one's log.
@@ -58,6 +60,8 @@ impl NewRelease {
             predecessor,
             created,
             log,
+            backups,
+            restores,
         } = self;
         let origin = &options.origin;
         if origin.user.len() + origin.commit.len() + origin.message.len() > MAX_ORIGIN_BYTES {
@@ -95,6 +99,8 @@ impl NewRelease {
             steps,
             predecessor,
             created,
+            backups,
+            restores,
             is_first: names.is_empty(),
             removals: names
                 .into_iter()

@@ -10,7 +10,7 @@ use crate::messages::{Action, Deployment, Submission};
 use crate::records::{Entry, Progress, Result, Stage};
 use crate::specs;
 use crate::start::{NewRelease, supersede};
-use crate::{check, history, objects, plan, rollback, stacks};
+use crate::{check, data, history, objects, plan, rollback, stacks};
 
 /// Returns the release's number.
 pub fn submit(tx: &mut Tx, features: &LeaderServices, submission: Submission) -> Result<u64> {
@@ -153,6 +153,8 @@ fn deploy(
     }
     let release = NewRelease {
         options,
+        backups: data::plan_backups(tx, &all, &steps)?,
+        restores: Vec::new(),
         specs: all,
         steps,
         predecessor,

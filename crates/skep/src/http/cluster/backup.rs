@@ -5,7 +5,8 @@ use bytes::Bytes;
 use futures::stream;
 use http::HeaderValue;
 use skep_api::{ApiError, Call, Response, Result, call};
-use skep_backup::{Backups, api::target};
+use skep_backup::api::{restore_from_repository, target};
+use skep_backup::{Backups, SwarmState};
 use skep_objects::api::swarm::InitRequest;
 use tokio::io::AsyncReadExt as _;
 
@@ -18,11 +19,14 @@ pub async fn make(call: Call) -> Result<Response> {
     let repository = call.query.get("to");
     if !repository.is_empty() {
         let target = target(&call, None, repository).await?;
-        let key = skep_rpc::Kek::generate().to_string();
-        let (file, _) = call.api.swarm.backup(&key).await?;
+        let state = SwarmState::of(&call.api.swarm).await?;
         let backups = call.api.state::<Backups>()?;
-        let stored = backups.store_swarm(&file, &key, target, None);
-        return call::ok(&stored.await?.backup);
+        let made = backups.store_swarm(state, target, None).await?;
+        let mut answer = serde_json::json!(made.backup);
+        if let Some(warning) = made.warning {
+            answer["Warning"] = warning.into();
+        }
+        return call::ok(&answer);
     }
     let (file, key) = call.api.swarm.backup(call.header(KEY_HEADER)).await?;
     let file = Bytes::from(file);
@@ -49,14 +53,11 @@ pub async fn restore(call: Call) -> Result<Response> {
     };
     let repository = call.query.get("from");
     if !repository.is_empty() {
-        let target = target(&call, None, repository).await?;
-        let backups = call.api.state::<Backups>()?;
-        let (file, key) = backups.fetch_swarm(call.query.get("id"), target).await?;
-        return call::ok(&node.restore(&file, &key, request).await?);
+        return restore_from_repository(&call, request).await;
     }
     let mut file = Vec::new();
     let mut body = call.into_reader().take(MAX_BYTES);
     let read = body.read_to_end(&mut file).await;
     read.map_err(|error| ApiError::invalid(format!("read request body: {error}")))?;
-    call::ok(&node.restore(&file, &key, request).await?)
+    call::ok(&node.restore(&file, &key, request, Vec::new()).await?)
 }

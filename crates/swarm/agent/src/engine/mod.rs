@@ -3,6 +3,7 @@
 mod attachment;
 mod container;
 mod controller;
+mod detached;
 mod extras;
 mod files;
 mod joins;
@@ -21,7 +22,7 @@ use std::sync::{Arc, Weak};
 use parking_lot::{Mutex, MutexGuard};
 use skep_async_trait::async_trait;
 use skep_csi_node::NodeVolumes;
-use skep_engine::{Engine, Filters, ListOptions, RemoveOptions};
+use skep_engine::{CreateContainer, Engine, Filters, ListOptions, RemoveOptions};
 use skep_image::Images;
 use skep_objects::extras::AllowedExtras;
 use skep_objects::skep_v1::{EndpointsMessage, NetworkEndpoints};
@@ -274,6 +275,18 @@ impl Executor for EngineExecutor {
         spec.pull_options.get_or_insert_default().registry_auth = auth.to_owned();
         let provided = self.host.puller.ensure(&spec).await;
         provided.map_err(|error| TaskError::Fatal(error.to_string()))
+    }
+
+    async fn container_for(
+        &self,
+        task: &Task,
+        dependencies: &Dependencies,
+    ) -> Result<CreateContainer, TaskError> {
+        detached::container_for(&self.host, task, dependencies).await
+    }
+
+    fn release_files(&self, task_id: &str) {
+        project_files::remove_private_copies(&self.host, task_id);
     }
 
     async fn has_ipsec(&self) -> bool {

@@ -9,13 +9,16 @@ use std::time::SystemTime;
 
 use prost::Message;
 use skep_objects::ErrorKind;
+use skep_objects::recovery::LostNode;
 use skep_objects::swarmkit::{
     BlacklistedCertificate, Cluster, Node, NodeRole, StoreSnapshot, Task, TaskState,
 };
 use skep_objects::timestamp::timestamp;
-use skep_store::{Store, StoreObject, Tx, TxError, UpdateError};
+use skep_store::records::NamedRecord as _;
+use skep_store::{Store, StoreObject, Tx, TxError, UpdateError, View};
 
 use crate::ca::expiry::certificate_expiry;
+use crate::data_location::lost_node::Replacement;
 use crate::volumes::{replicated, restored::RestoredNodes};
 
 /// Changes in one entry of the log.
@@ -54,6 +57,7 @@ impl RestoreError {
 #[derive(Clone, PartialEq)]
 pub struct Restoration {
     snapshot: StoreSnapshot,
+    lost: Vec<LostNode>,
 }
 
 /// The keys stay out of logs.
@@ -64,8 +68,15 @@ impl std::fmt::Debug for Restoration {
 }
 
 impl Restoration {
-    /// Removes the old managers from the snapshot.
-    pub fn prepare(mut snapshot: StoreSnapshot) -> Result<Self, RestoreError> {
+    /// The swarm as the backup has it, in a store of its own.
+    pub async fn preview(snapshot: StoreSnapshot) -> Result<View, RestoreError> {
+        let (store, lost) = (Store::in_memory(), Vec::new());
+        Self { snapshot, lost }.write(&store).await?;
+        Ok(store.view())
+    }
+
+    /// Removes the old managers from the snapshot, and the `lost` nodes, which are to be replaced.
+    pub fn prepare(mut snapshot: StoreSnapshot, lost: Vec<LostNode>) -> Result<Self, RestoreError> {
         let cluster = snapshot
             .clusters
             .first_mut()
@@ -74,7 +85,8 @@ impl Restoration {
             return Err(RestoreError::NoSigningKey);
         }
         let mut gone = BTreeSet::new();
-        for node in snapshot.nodes.iter().filter(|node| was_manager(node)) {
+        let is_gone = |node: &&Node| was_manager(node) || lost.iter().any(|it| it.id == node.id);
+        for node in snapshot.nodes.iter().filter(is_gone) {
             let certificate = node.certificate.as_ref();
             let expiry = certificate.and_then(|c| certificate_expiry(&c.certificate));
             let entry = BlacklistedCertificate {
@@ -92,7 +104,7 @@ impl Restoration {
             }
         }
         crate::data_location::restore::adapt(&mut snapshot, timestamp(SystemTime::now()).seconds);
-        Ok(Self { snapshot })
+        Ok(Self { snapshot, lost })
     }
 
     fn cluster(&self) -> &Cluster {
@@ -142,6 +154,10 @@ impl Restoration {
             })
             .await;
         stored.map_err(|error| RestoreError::Write(error.to_string()))?;
+        for node in &self.lost {
+            let stored = store.update(|tx| Replacement(node.clone()).put(tx)).await;
+            stored.map_err(|error| RestoreError::Write(error.to_string()))?;
+        }
         put(store, &all.clusters).await
     }
 }

@@ -6,6 +6,7 @@
 //! - [`placement`] tells the scheduler where a task has to run, and [`recording`] stores where it went.
 //! - [`data_move`] is the state of a move, which the orchestrator advances.
 //! - [`restore`] adapts these records to a backup, and [`doubt`] checks its claims against the nodes.
+//! - [`lost_node`] makes slots wait for a node that is being replaced.
 //! - [`takeover`] renews the claims after a dockerd has led, and [`last_copy`] finds the data of the slots that it had stopped.
 //! - [`left_behind`] finds the data that a new spec no longer mounts, and [`copied_mounts`] keeps it if Docker's CLI drops it.
 //!
@@ -18,6 +19,7 @@ pub mod doubt;
 pub mod inventory;
 pub mod last_copy;
 pub mod left_behind;
+pub mod lost_node;
 pub mod mounts;
 pub mod names;
 pub mod placement;

@@ -14,6 +14,7 @@ use super::claim::Claim;
 use super::data_move::DataMove;
 use super::doubt::{choice, compare_copies, is_in_doubt};
 use super::last_copy::{self, LastCopy};
+use super::lost_node::Replacement;
 use super::mounts::DataUse;
 use super::names::{Read, describe, is_group};
 use super::reports::{time_after, updated_at, wait_for_reports};
@@ -98,7 +99,7 @@ pub fn decide(
         (
             !data.is_data(),
             has_no_files,
-            claim.vanished.is_none(),
+            claim.vanished.is_none() && !Replacement::exists_for(tx, &claim.node),
             *is_new,
         )
     });
@@ -203,6 +204,9 @@ fn time_left(
     if is_group(&data.source) {
         return Ok(Duration::ZERO);
     }
+    if data.is_data() && Replacement::exists_for(view, &claim.node) {
+        return Ok(Duration::MAX);
+    }
     let is_moving = is_moving && data.is_data();
     let mut limit = if is_moving {
         own_lost_after(&slot.service).unwrap_or(Duration::MAX)
@@ -262,14 +266,17 @@ fn without_data(
         (Some(_), Some(_)) => format!("{data}, which has vanished from {host}"),
         (Some(_), None) => format!("{host}, which has {data} and is down"),
     };
-    let mut why = format!("waiting for {cause}. {}", way_out(slot));
-    let is_gone = claim.vanished.is_some() || view.node(&claim.node).is_none();
-    if is_gone && is_volume {
-        why = format!(
-            "{why}. If it has a backup: skep volume restore {} REPOSITORY",
-            claim.source
-        );
-    }
+    let is_down = claim.vanished.is_none() && view.node(&claim.node).is_some();
+    let recovery = if is_down {
+        format!("If the server is lost: skep node replace {host} ssh://HOST. ")
+    } else if Replacement::exists_for(view, &claim.node) {
+        format!("To restore what has a backup, repeat: skep node replace {host} ssh://HOST. ")
+    } else if is_volume {
+        format!("If it has a backup: skep volume restore {}. ", claim.source)
+    } else {
+        String::new()
+    };
+    let why = format!("waiting for {cause}. {recovery}{}", way_out(slot));
     Ok(Decision::Wait(why, wait))
 }
 

@@ -49,8 +49,11 @@ fn state(node: &Node) -> Finding {
             "nodes",
             &name,
             format!("{word} {}", status.message).trim_end().to_owned(),
-            "its daemon is not running, or cannot reach the managers' port 2377/tcp; its stateless tasks move \
-             to other nodes where they can. If the host is permanently lost: docker node rm --force NODE",
+            &format!(
+                "its daemon is not running, or cannot reach the managers' port 2377/tcp; its stateless tasks move \
+                 to other nodes where they can. If the host is permanently lost: skep node replace {name} ssh://HOST, \
+                 or docker node rm --force {name} to do without it"
+            ),
         ),
     }
 }
@@ -92,8 +95,8 @@ fn managers(nodes: &[Node]) -> Vec<Finding> {
                 "quorum",
                 &name(node),
                 "manager is not reachable",
-                "start or unlock its daemon, or fix its network; if it is permanently lost: docker node demote, \
-                 then docker node rm",
+                "start or unlock its daemon, or fix its network; if it is permanently lost: skep node replace, \
+                 or docker node demote and then docker node rm",
             )
         })
         .collect();

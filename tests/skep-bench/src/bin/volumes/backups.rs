@@ -27,7 +27,7 @@ fn fill(data: &Path, files: usize) -> Result<()> {
 }
 
 /// Seconds until a command has ended and all that it wrote is on disk.
-fn time(command: &mut Command) -> Result<f64> {
+pub fn time(command: &mut Command) -> Result<f64> {
     let sync = || Command::new("sync").status();
     sync()?;
     await_rest();

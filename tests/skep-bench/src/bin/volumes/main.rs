@@ -2,9 +2,10 @@
 //! and twenty deaths of its node; and backups beside restic. It fails if a row is lost that should not be, or two databases take rows at once.
 //!
 //! `SKEP_BENCH_QUICK=1` only shows that it runs. `SKEP_PROGRAM` names another program than that of the packages.
-//! `SKEP_BENCH_BACKUPS=1` measures only the backups, and `SKEP_BENCH_SYNC=1` only a synchronous volume.
+//! `SKEP_BENCH_BACKUPS=1` measures only the backups, `SKEP_BENCH_DUMPS=1` only a dump, and `SKEP_BENCH_SYNC=1` only a synchronous volume.
 
 mod backups;
+mod dumps;
 mod synchronous;
 
 use std::collections::BTreeSet;
@@ -30,6 +31,7 @@ struct Size {
     moves: usize,
     kills: usize,
     files: usize,
+    dump_megabytes: usize,
 }
 
 /// A swarm with the database on one of two workers.
@@ -47,6 +49,7 @@ fn main() -> Result<()> {
             moves: 2,
             kills: 2,
             files: 1000,
+            dump_megabytes: 50,
         },
         None => Size {
             pairs: 9,
@@ -54,6 +57,7 @@ fn main() -> Result<()> {
             moves: 6,
             kills: 20,
             files: 100_000,
+            dump_megabytes: 5000,
         },
     };
     let program = std::env::var_os("SKEP_PROGRAM").map(Into::into);
@@ -61,12 +65,16 @@ fn main() -> Result<()> {
     if std::env::var_os("SKEP_BENCH_BACKUPS").is_some() {
         return backups::compare(&program, size.files);
     }
+    if std::env::var_os("SKEP_BENCH_DUMPS").is_some() {
+        return dumps::compare(&program, size.dump_megabytes);
+    }
     synchronous::compare(&program, &size)?;
     if std::env::var_os("SKEP_BENCH_SYNC").is_some() {
         return Ok(());
     }
     transactions(&program, &size)?;
     backups::compare(&program, size.files)?;
+    dumps::compare(&program, size.dump_megabytes)?;
     let mut swarm = Swarm::start(&program, COPIED)?;
     let writers = Writers::start(&swarm.cluster.hosts);
     moves(&swarm.cluster, &writers, size.moves)?;

@@ -18,20 +18,61 @@ use crate::error::CliError;
 use crate::grammar::Matches;
 use crate::stored_context::StoredContext;
 
+/// How a server joins the swarm.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Joining<'a> {
+    pub advertise_addr: &'a str,
+    pub data_path_addr: &'a str,
+    pub is_manager: bool,
+    /// It gets no tasks until it is made active.
+    pub is_paused: bool,
+}
+
+impl<'a> Joining<'a> {
+    /// With the addresses of the command's flags.
+    pub fn of(matches: &'a Matches) -> Self {
+        Self {
+            advertise_addr: matches.text("advertise-addr"),
+            data_path_addr: matches.text("data-path-addr"),
+            ..Self::default()
+        }
+    }
+}
+
 pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
     let server = Server::new(matches.arg(0))?;
+    // Nothing is installed for a swarm that does not answer.
+    context.client.get("/swarm").await?;
+    let facts = ensure_daemon(&server, matches).await?;
+    let joining = Joining {
+        is_manager: matches.flag("manager"),
+        ..Joining::of(matches)
+    };
+    let stored = StoredContext::find(context, &context.name)?;
+    let node = add(context, &server, &facts, joining, &stored).await?;
+    swarm_context::update(context, &server, &node, facts.has_firewall()).await?;
+    run_doctor(context).await
+}
+
+/// Makes a server whose daemon runs a node of the swarm. `stored` lists the servers whose firewalls have to admit it.
+pub(super) async fn add(
+    context: &Context,
+    server: &Server,
+    facts: &Facts,
+    joining: Joining<'_>,
+    stored: &StoredContext,
+) -> Result<Node, CliError> {
     let swarm: Swarm = get(&context.client, "/swarm").await?;
     let nodes: Vec<Node> = get(&context.client, "/nodes").await?;
-    let facts = ensure_daemon(&server, matches).await?;
-    let state = unlocked_state(&server).await?;
+    let state = unlocked_state(server).await?;
     if nodes.iter().any(|it| it.id == state.node_id) {
         server.report("it is a node of this swarm already, and its addresses are kept");
     } else if state.local_node_state == "inactive" {
-        join(&server, matches, &swarm, &nodes).await?;
+        join(server, joining, &swarm, &nodes).await?;
     } else {
-        return Err(server.error("it is in another swarm, or was removed from this one: run `skep swarm leave` there first"));
+        return Err(in_another_swarm(server));
     }
-    let mut node = await_ready(&context.client, &server, false).await?;
+    let mut node = await_ready(&context.client, server, false).await?;
     let is_encrypted = encryption::paths_of(&context.client, &node.id)
         .await
         .is_some();
@@ -43,8 +84,7 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
     let others: Vec<&Node> = nodes.iter().filter(|it| it.id != node.id).collect();
     let mut rules = public_ports(&swarm, node.manager_addr(), is_encrypted);
     rules.extend(others.iter().filter_map(|it| overlay_from(it)));
-    open_ports(&server, &facts, &node.status.addr, &rules).await?;
-    let stored = StoredContext::find(context, &context.name)?;
+    open_ports(server, facts, &node.status.addr, &rules).await?;
     let rule: Vec<String> = overlay_from(&node).into_iter().collect();
     for known in stored
         .servers()
@@ -64,21 +104,26 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
         }
     }
     // Only now that its port is open: a manager that cannot be reached may cost the quorum.
-    if matches.flag("manager") && !node.is_manager() {
+    if joining.is_manager && !node.is_manager() {
         let path = format!("/nodes/{}", node.id);
         let read = context.client.get(&path).await?;
         let mut spec = read["Spec"].clone();
         spec["Role"] = "manager".into();
         Update::of(&path, &read).send(context, &spec).await?;
-        node = await_ready(&context.client, &server, true).await?;
+        node = await_ready(&context.client, server, true).await?;
     }
-    swarm_context::update(context, &server, &node, facts.has_firewall()).await?;
-    run_doctor(context).await
+    Ok(node)
+}
+
+pub(super) fn in_another_swarm(server: &Server) -> CliError {
+    server.error(
+        "it is in another swarm, or was removed from this one: run `skep swarm leave` there first",
+    )
 }
 
 async fn join(
     server: &Server,
-    matches: &Matches,
+    joining: Joining<'_>,
     swarm: &Swarm,
     nodes: &[Node],
 ) -> Result<(), CliError> {
@@ -86,8 +131,9 @@ async fn join(
     let managers = nodes.iter().filter(|it| it.is_reachable_manager());
     let request = json!({
         "ListenAddr": "0.0.0.0:2377",
-        "AdvertiseAddr": matches.text("advertise-addr"),
-        "DataPathAddr": matches.text("data-path-addr"),
+        "AdvertiseAddr": joining.advertise_addr,
+        "DataPathAddr": joining.data_path_addr,
+        "Availability": if joining.is_paused { "pause" } else { "" },
         "RemoteAddrs": managers.map(Node::manager_addr).collect::<Vec<_>>(),
         "JoinToken": swarm.join_tokens.worker,
     });

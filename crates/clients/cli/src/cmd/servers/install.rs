@@ -91,6 +91,20 @@ fn check(facts: &Facts, allows_docker: bool) -> Result<(), String> {
     Ok(())
 }
 
+/// The daemon reads the name each time, so it needs no restart.
+pub(super) async fn set_hostname(server: &Server, name: &str) -> Result<(), CliError> {
+    // The lost node has chosen it.
+    let is_plain = |it: char| it.is_ascii_alphanumeric() || "-._".contains(it);
+    if !name.starts_with(|it: char| it.is_ascii_alphanumeric()) || !name.chars().all(is_plain) {
+        return Err(server.error(&format!("{name:?} is no valid host name")));
+    }
+    server.report(&format!("setting its host name to {name}"));
+    server
+        .run(SCRIPT, &["hostname", name], None)
+        .await
+        .map(drop)
+}
+
 /// A rule is `PORT/PROTOCOL`, or `PORT@ADDRESS` for UDP from one address. `own` selects firewalld's zone.
 pub(super) async fn open_ports(
     server: &Server,

@@ -1,7 +1,10 @@
-//! `swarm init ssh://` and `node add`: make a swarm of servers that have only SSH. Each step can be repeated.
+//! `swarm init ssh://`, `node add`, `node replace` and `swarm restore ssh://`: make a swarm of servers that have only SSH. Each step can be repeated.
 
 mod add;
 mod install;
+mod recovery;
+mod replace;
+mod restore;
 mod server;
 mod server_program;
 mod swarm_context;
@@ -13,6 +16,7 @@ use skep_client::Client;
 use skep_objects::api::swarm::{Info as SwarmInfo, Swarm};
 use skep_objects::api::{node::Node, system::Info};
 
+pub(super) use self::restore::restore_swarm;
 pub(super) use self::server::Server;
 pub(super) use self::swarm_context::refresh_context;
 use super::doctor;
@@ -28,15 +32,26 @@ const POLL_PAUSE: Duration = Duration::from_millis(500);
 /// A node that has just become a manager opens a new session, and misses a check that runs at that moment.
 const RECONNECT_TIME: Duration = Duration::from_secs(3);
 
-pub(super) const COMMANDS: &[Command] = &[command(
-    "node add",
-    &[],
-    "[OPTIONS] ssh://[USER@]HOST[:PORT]",
-    "Install skep on a server, and add it to the swarm",
-    Arity::Exactly(1),
-    "--advertise-addr string\n--beside-docker\n--data-path-addr string\n--manager\n--program string",
-    |c, m| Box::pin(add::run(c, m)),
-)];
+pub(super) const COMMANDS: &[Command] = &[
+    command(
+        "node add",
+        &[],
+        "[OPTIONS] ssh://[USER@]HOST[:PORT]",
+        "Install skep on a server, and add it to the swarm",
+        Arity::Exactly(1),
+        "--advertise-addr string\n--beside-docker\n--data-path-addr string\n--manager\n--program string",
+        |c, m| Box::pin(add::run(c, m)),
+    ),
+    command(
+        "node replace",
+        &[],
+        "[OPTIONS] NODE ssh://[USER@]HOST[:PORT]",
+        "Replace a lost node with a new server, and restore its volumes",
+        Arity::Exactly(2),
+        "--advertise-addr string\n--beside-docker\n--data-path-addr string\n--password-file string\n--program string\n-y, --yes",
+        |c, m| Box::pin(replace::run(c, m)),
+    ),
+];
 
 /// `request` is the body of `POST /swarm/init`. Returns a context for the server.
 pub(super) async fn init(

@@ -53,6 +53,9 @@ start)
     systemctl enable --quiet skep.socket skep.service
     systemctl start skep.socket skep.service || { journalctl -q -o cat -n 10 -u skep >&2; exit 1; }
     ;;
+hostname) # NAME
+    hostnamectl set-hostname "$1" 2>/dev/null || { hostname "$1" && printf '%s\n' "$1" >/etc/hostname; }
+    ;;
 open) # FIREWALL OWN_ADDRESS RULE..., where a rule is PORT/PROTOCOL, or PORT@ADDRESS for UDP from that address.
     kind=$1 zone='' ports=''
     if [ "$kind" = firewalld ]; then

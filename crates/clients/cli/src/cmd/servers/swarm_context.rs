@@ -10,11 +10,30 @@ use crate::context::Context;
 use crate::error::CliError;
 use crate::stored_context::{KnownServer, StoredContext, check_name};
 
+/// The context for a restored swarm. It replaces one that lists the servers of the lost swarm.
+pub(super) fn for_restored_swarm(
+    context: &Context,
+    server: &Server,
+    name: Option<&str>,
+) -> Result<StoredContext, CliError> {
+    named(context, server, name, |_| true)
+}
+
 /// A new context, or the one that an earlier `swarm init` has written. Nothing is stored yet.
 pub(super) fn for_first_server(
     context: &Context,
     server: &Server,
     name: Option<&str>,
+) -> Result<StoredContext, CliError> {
+    named(context, server, name, |known| known.url == server.url)
+}
+
+/// An existing context is taken only if it lists a server that `allows` it.
+fn named(
+    context: &Context,
+    server: &Server,
+    name: Option<&str>,
+    allows: impl Fn(&KnownServer) -> bool,
 ) -> Result<StoredContext, CliError> {
     let host = server
         .host()
@@ -26,7 +45,7 @@ pub(super) fn for_first_server(
         return Ok(new);
     }
     let stored = StoredContext::load(&context.config_dir, &name)?;
-    match stored.servers().iter().any(|it| it.url == server.url) {
+    match stored.servers().iter().any(allows) {
         true => Ok(stored),
         false => Err(CliError::new(format!(
             "context {name:?} already exists: choose another with --context-name"

@@ -109,22 +109,33 @@ pub(super) async fn rollback(context: &Context, matches: &Matches) -> Result<(),
         origin: origin::of_caller(None, matches.text("message")),
         notify: matches.flag("notify"),
         keep_secrets: matches.flag("keep-secrets"),
+        data: matches.flag("data"),
     };
     manager_only(context).await?;
     if request.keep_secrets || request.notify {
-        // An older manager would ignore them.
-        let nodes: Vec<Node> = get(&context.client, "/nodes").await?;
-        if nodes
-            .iter()
-            .any(|node| node.manager_status.is_some() && node.lacks(Capability::Stacks))
-        {
-            return Err(CliError::new(
-                "--keep-secrets and --notify need a newer skep on all managers",
-            ));
-        }
+        let refusal = "--keep-secrets and --notify need a newer skep on all managers";
+        require(context, Capability::Stacks, refusal).await?;
+    }
+    if request.data {
+        require(
+            context,
+            Capability::Recovery,
+            "--data needs a newer skep on all managers",
+        )
+        .await?;
     }
     let accepted = releases.post("rollback", &request).await.map_err(explain)?;
     release::follow(releases, accepted).await
+}
+
+/// An older manager would ignore the flag.
+async fn require(context: &Context, capability: Capability, refusal: &str) -> Result<(), CliError> {
+    let nodes: Vec<Node> = get(&context.client, "/nodes").await?;
+    let is_older = |node: &Node| node.manager_status.is_some() && node.lacks(capability);
+    if nodes.iter().any(is_older) {
+        return Err(CliError::new(refusal));
+    }
+    Ok(())
 }
 
 fn release_number(matches: &Matches) -> Result<Option<u64>, CliError> {

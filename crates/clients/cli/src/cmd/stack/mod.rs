@@ -98,7 +98,7 @@ pub(super) const COMMANDS: &[Command] = &[
         "[OPTIONS] STACK [RELEASE]",
         "Return a stack to its last good release, or to another one",
         Arity::Between(1, 2),
-        "-d, --detach\n--keep-secrets\n-m, --message string\n--notify\n-q, --quiet\n--wait-timeout duration",
+        "--data\n-d, --detach\n--keep-secrets\n-m, --message string\n--notify\n-q, --quiet\n--wait-timeout duration",
         |c, m| Box::pin(history::rollback(c, m)),
     ),
     command(

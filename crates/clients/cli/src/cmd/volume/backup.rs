@@ -1,36 +1,14 @@
-//! `volume backup`, `volume backup check`, `volume restore` and `volume backups`.
+//! `volume backup`, `volume backup check`, `volume restore`, `volume test-restore` and `volume backups`.
 
-use std::env;
-use std::io::{IsTerminal as _, Read as _};
+use serde_json::{Value, json};
+use skep_client::{escape, url};
 
-use base64::Engine as _;
-use base64::prelude::BASE64_STANDARD;
-use futures::StreamExt as _;
-use http::Method;
-use serde_json::{Map, Value, json};
-use skep_client::{escape, json_lines, url};
-
-use crate::cmd::image::show_progress;
 use crate::cmd::objects::text;
+use crate::cmd::repository::{Credentials, follow, list};
 use crate::context::Context;
-use crate::error::{CliError, ErrorCause, cause_of};
+use crate::error::CliError;
 use crate::grammar::{Arity, Command, Matches, command};
 use crate::output::{Format, Item, List, Row, ago, bytes_decimal, local_text, moment};
-use crate::prompt::{Echo, prompt};
-
-const CREDENTIALS_HEADER: &str = "x-skep-backup-credentials";
-const PASSWORD: &str = "RESTIC_PASSWORD";
-/// The repository's credentials, in the variables that restic and the AWS tools use.
-const VARIABLES: [&str; 8] = [
-    PASSWORD,
-    "AWS_ACCESS_KEY_ID",
-    "AWS_SECRET_ACCESS_KEY",
-    "AWS_SESSION_TOKEN",
-    "AWS_REGION",
-    "AWS_DEFAULT_REGION",
-    "AWS_ENDPOINT_URL",
-    "AWS_ENDPOINT_URL_S3",
-];
 
 pub(in crate::cmd) const COMMANDS: &[Command] = &[
     command(
@@ -78,104 +56,16 @@ pub(in crate::cmd) const COMMANDS: &[Command] = &[
 --to string @as:at",
         |c, m| Box::pin(restore(c, m)),
     ),
+    command(
+        "volume test-restore",
+        &[],
+        "[OPTIONS] VOLUME [REPOSITORY]",
+        "Restore a backup into a temporary volume, and check its database",
+        Arity::Between(1, 2),
+        "--at string\n--host string\n--node string\n--password-file string\n-q, --quiet",
+        |c, m| Box::pin(test_restore(c, m)),
+    ),
 ];
-
-/// The repository's credentials, from the environment, a file or the terminal. The daemon supplies any that are
-/// missing.
-struct Credentials {
-    found: Map<String, Value>,
-    /// The password was typed, and may have a typo.
-    is_typed: bool,
-}
-
-impl Credentials {
-    fn read(matches: &Matches, repository: &str) -> Result<Self, CliError> {
-        let mut found = Map::new();
-        for name in VARIABLES {
-            if let Some(value) = env::var(name).ok().filter(|value| !value.is_empty()) {
-                found.insert(name.to_owned(), value.into());
-            }
-        }
-        let file = matches.given_text("password-file").map(str::to_owned);
-        if let Some(path) = file.or_else(|| env::var("RESTIC_PASSWORD_FILE").ok()) {
-            found.insert(PASSWORD.to_owned(), read_password(&path)?.into());
-        }
-        let is_asked = !found.contains_key(PASSWORD) && !repository.is_empty();
-        let is_typed = is_asked && std::io::stdin().is_terminal();
-        if is_typed {
-            let password = prompt("Repository password: ", Echo::Off)?;
-            found.insert(PASSWORD.to_owned(), password.into());
-        }
-        Ok(Self { found, is_typed })
-    }
-
-    /// Asks to confirm the password of a new repository, where a typo would go unnoticed.
-    async fn confirm(&self, context: &Context, repository: &str) -> Result<(), CliError> {
-        let is_new = self.is_typed
-            && list(context, &[("from", repository)], self)
-                .await
-                .is_err_and(|it| it.is_not_found() && cause_of(&it) != ErrorCause::NoRoute);
-        if is_new && self.found[PASSWORD] != prompt("Confirm password: ", Echo::Off)? {
-            return Err(CliError::new("the passwords do not match"));
-        }
-        Ok(())
-    }
-
-    fn header(&self) -> String {
-        BASE64_STANDARD.encode(Value::Object(self.found.clone()).to_string())
-    }
-}
-
-fn read_password(path: &str) -> Result<String, CliError> {
-    let mut text = String::new();
-    let read = match path {
-        "-" => std::io::stdin().read_to_string(&mut text).map(drop),
-        path => std::fs::read_to_string(path).map(|read| text = read),
-    };
-    read.map_err(|error| CliError::new(format!("read {path}: {error}")))?;
-    match text.trim_end_matches(['\r', '\n']) {
-        "" => Err(CliError::new(format!("password file {path} is empty"))),
-        password => Ok(password.to_owned()),
-    }
-}
-
-/// Sends a request about a repository, with its credentials. `may_create` has a new password confirmed.
-pub(in crate::cmd) async fn post_with_credentials(
-    context: &Context,
-    matches: &Matches,
-    (repository, may_create): (&str, bool),
-    path: &str,
-) -> Result<Value, CliError> {
-    let given = Credentials::read(matches, repository)?;
-    if may_create {
-        given.confirm(context, repository).await?;
-    }
-    let credentials = given.header();
-    let headers = [(CREDENTIALS_HEADER, credentials.as_str())];
-    let answer = context.client.json_with(Method::POST, path, None, &headers);
-    answer.await
-}
-
-/// Sends a request whose answer comes in lines, shows these, and returns the backup that the last one has.
-async fn follow(
-    context: &Context,
-    path: &str,
-    credentials: &str,
-    quiet: bool,
-) -> Result<Value, CliError> {
-    let headers = [(CREDENTIALS_HEADER, credentials)];
-    let answer = context.client.stream(Method::POST, path, &headers, None);
-    let mut backup = Value::Null;
-    let lines = json_lines(answer.await?).inspect(|line| {
-        if let Ok(line) = line
-            && line["aux"].is_object()
-        {
-            backup = line["aux"].clone();
-        }
-    });
-    show_progress(lines, quiet, true).await?;
-    Ok(backup)
-}
 
 async fn back_up(context: &Context, matches: &Matches) -> Result<(), CliError> {
     let (volume, repository) = (matches.arg(0), matches.arg(1));
@@ -217,11 +107,7 @@ async fn check(context: &Context, matches: &Matches) -> Result<(), CliError> {
 
 async fn restore(context: &Context, matches: &Matches) -> Result<(), CliError> {
     let (volume, repository) = (matches.arg(0), matches.arg(1));
-    let moment = match matches.text("at") {
-        "" => String::new(),
-        // An id, or a time.
-        text => moment(text).unwrap_or_else(|| text.to_owned()),
-    };
+    let moment = chosen_backup(matches);
     let credentials = Credentials::read(matches, repository)?.header();
     let force = if matches.flag("force") { "1" } else { "" };
     let query = [
@@ -236,6 +122,11 @@ async fn restore(context: &Context, matches: &Matches) -> Result<(), CliError> {
     let path = url(&format!("/volumes/{}/restore", escape(volume)), &query);
     let quiet = matches.flag("quiet");
     let backup = follow(context, &path, &credentials, quiet).await?;
+    if !quiet && !moment.is_empty() && text(&backup, "/Volume") == volume {
+        eprintln!(
+            "A recovery takes the last backup. To make it this state, run: skep volume backup {volume}"
+        );
+    }
     match quiet {
         true => println!("{volume}"),
         false => println!(
@@ -245,6 +136,49 @@ async fn restore(context: &Context, matches: &Matches) -> Result<(), CliError> {
         ),
     }
     Ok(())
+}
+
+/// `--at`: an id, or a time.
+fn chosen_backup(matches: &Matches) -> String {
+    match matches.text("at") {
+        "" => String::new(),
+        text => moment(text).unwrap_or_else(|| text.to_owned()),
+    }
+}
+
+async fn test_restore(context: &Context, matches: &Matches) -> Result<(), CliError> {
+    let (volume, repository) = (matches.arg(0), matches.arg(1));
+    let credentials = Credentials::read(matches, repository)?.header();
+    let query = [
+        ("from", repository),
+        ("host", matches.text("host")),
+        ("moment", &chosen_backup(matches)),
+        ("node", matches.text("node")),
+    ];
+    let path = url(&format!("/volumes/{}/test-restore", escape(volume)), &query);
+    let test = follow(context, &path, &credentials, matches.flag("quiet")).await?;
+    let (id, seconds) = (text(&test, "/Backup"), &test["Seconds"]);
+    println!("Backup {id:.8} of {volume} has passed the restore test in {seconds}s");
+    Ok(())
+}
+
+/// The column `STATUS`.
+fn status_of(backup: &Value) -> String {
+    let state = if backup["Incomplete"] == true {
+        "incomplete"
+    } else if backup["Damaged"] == true {
+        "damaged"
+    } else {
+        "complete"
+    };
+    let test = &backup["Test"];
+    if test.is_null() {
+        state.to_owned()
+    } else if test["Error"].is_null() {
+        format!("{state}, test passed in {}s", test["Seconds"])
+    } else {
+        format!("{state}, test did not pass")
+    }
 }
 
 const LIST: List<'_> = List {
@@ -262,18 +196,6 @@ const LIST: List<'_> = List {
     heads: &[("CREATED AT", "CreatedAt")],
     raw: &[("id", "ID"), ("volume", "Volume"), ("created", "CreatedAt")],
 };
-
-async fn list(
-    context: &Context,
-    query: &[(&str, &str)],
-    given: &Credentials,
-) -> Result<Value, CliError> {
-    let path = url("/backups", query);
-    let credentials = given.header();
-    let headers = [(CREDENTIALS_HEADER, credentials.as_str())];
-    let answer = context.client.json_with(Method::GET, &path, None, &headers);
-    answer.await
-}
 
 async fn ls(context: &Context, matches: &Matches) -> Result<(), CliError> {
     let repository = matches.arg(0);
@@ -300,11 +222,6 @@ async fn ls(context: &Context, matches: &Matches) -> Result<(), CliError> {
     let item = |one: &&Value| {
         let size = |field| bytes_decimal(one[field].as_f64().unwrap_or_default());
         let time = text(one, "/Time");
-        let status = match one["Incomplete"] == true {
-            true => "incomplete",
-            false if one["Damaged"] == true => "damaged",
-            false => "complete",
-        };
         let row = Row::from([
             ("ID", id(one)),
             ("Volume", text(one, "/Volume").to_owned()),
@@ -314,7 +231,7 @@ async fn ls(context: &Context, matches: &Matches) -> Result<(), CliError> {
             ("Files", one["Files"].to_string()),
             ("Size", size("Size")),
             ("Added", size("Added")),
-            ("Status", status.to_owned()),
+            ("Status", status_of(one)),
         ]);
         Item::new(row, &json!({}))
     };

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use skep_client::escape;
 use skep_objects::SNAPSHOT_LABEL;
 
-pub(super) use self::backup::{COMMANDS as BACKUP_COMMANDS, post_with_credentials};
+pub(super) use self::backup::COMMANDS as BACKUP_COMMANDS;
 use self::cluster::{cluster_spec, cluster_status};
 use super::listing::{self, Listing};
 use super::objects::{TemplateRules, label_text, text};

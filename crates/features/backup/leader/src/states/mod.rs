@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use skep_lease::replica_set::STATUS_NOTE;
 use skep_lease::{ReplicaSet, VolumeRecord as _};
-use skep_manager::support::{ControlError, labels};
+use skep_manager::support::{ControlError, KeptBackups, labels};
 use skep_manager::volumes::replicated::volume_mounts;
 use skep_objects::backup_state::{Deployed, Report, Run, State};
 use skep_objects::records::notes;
@@ -34,6 +34,16 @@ fn name_of(owner: &str) -> String {
     format!("{}.{owner}", LastRun::KIND)
 }
 
+/// The last run of a slot's local volume.
+pub(super) fn of_slot(view: &View, service: &str, slot: u64, volume: &str) -> Option<Run> {
+    of_owner(view, &format!("{service}.{slot}.{volume}"))
+}
+
+/// The last run of the replicated volume with this id. An unreadable record is reported by the doctor.
+pub(super) fn of_owner(view: &View, owner: &str) -> Option<Run> {
+    Some(LastRun::get(view, &name_of(owner)).ok()??.run)
+}
+
 /// Stores the run that a node reports, and returns what the swarm has for its volume.
 pub(super) fn exchange(tx: &mut Tx, node: &str, report: Report) -> Result<State, ControlError> {
     let (deployed, name) = match &report.replicated {
@@ -43,6 +53,7 @@ pub(super) fn exchange(tx: &mut Tx, node: &str, report: Report) -> Result<State,
     let mut state = State {
         deployed,
         run: None,
+        of_releases: KeptBackups::of_volume(tx, &report.volume).map_err(TxError::from)?,
     };
     let Some(name) = name else {
         return Ok(state);

@@ -93,3 +93,16 @@ async fn a_node_without_a_task_stores_nothing_and_gets_only_the_retention() {
     assert_eq!(state.deployed, Deployed::Unmounted(vec!["30".to_owned()]));
     assert_eq!(LastRun::all(&store.view()).count(), 0);
 }
+
+#[tokio::test]
+async fn a_node_hears_which_backups_of_its_volume_releases_keep() {
+    let store = store_with(&[("n1", 1)]).await;
+    let backups =
+        [("data", "a"), ("other", "b")].map(|(volume, id)| (volume.to_owned(), id.to_owned()));
+    let kept = KeptBackups {
+        backups: backups.into(),
+    };
+    let name = KeptBackups::record_name("release");
+    store.update(|tx| kept.put_as(tx, &name)).await.unwrap();
+    assert_eq!(report(&store, "n1", true).await.of_releases, ["a"]);
+}

@@ -46,6 +46,8 @@ pub struct Stored {
     pub repository: String,
     /// The ids of the snapshots that the repository had before.
     pub earlier: Vec<String>,
+    /// Names the images that it lacks.
+    pub warning: Option<String>,
 }
 
 /// What scheduled swarm backups need of the daemon.
@@ -237,7 +239,7 @@ impl SwarmBackups {
         let made = with_timeout(self.0.back_up(&repository)).await?;
         last.repository = Some(made.repository.clone());
         last.ended = OffsetDateTime::now_utc().unix_timestamp();
-        (last.failures, last.error) = (0, None);
+        (last.failures, last.error) = (0, made.warning.clone());
         // The commit proves that this manager still leads, and so has the current settings.
         last.save(store).await.map_err(|error| error.to_string())?;
         let keep = &last.settings.keep;

@@ -12,3 +12,6 @@ pub const RESERVED_NAMES: [&str; 3] = [
 pub(crate) fn is_reserved(name: &OsStr) -> bool {
     RESERVED_NAMES.iter().any(|it| name == *it)
 }
+
+/// The name of the dump in the folder of a backup that has one.
+pub const DUMP_FILE: &str = ".skep-dump";

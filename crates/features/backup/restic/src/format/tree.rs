@@ -51,6 +51,9 @@ pub(crate) struct Node {
     /// The device number of a device file.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub device: u64,
+    /// skep's own, which restic ignores: the file has no holes, so its zeros are reserved space.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub skep_allocated: bool,
     /// The blobs of a file.
     #[serde(default)]
     pub content: Option<Vec<Id>>,
@@ -125,6 +128,7 @@ impl Node {
             linktarget_raw: None,
             extended_attributes: Vec::new(),
             device: 0,
+            skep_allocated: false,
             content: None,
             subtree: Some(subtree),
         }

@@ -7,6 +7,7 @@ use rustix::io::Errno;
 use skep_files::FileError;
 use skep_files::go_mode::permissions;
 
+use super::long_path::ShortPath;
 use super::plan::Plan;
 use crate::error::Result;
 use crate::format::timestamp::Timestamp;
@@ -18,7 +19,8 @@ use crate::write::Progress;
 pub(super) fn apply(plan: &Plan, ids: &IdMap, progress: &Progress) -> Result<()> {
     for (path, node) in plan.made.iter().rev() {
         progress.check()?;
-        apply_one(path, node, ids).map_err(FileError::on("set the attributes of", path))?;
+        let applied = ShortPath::of(path).and_then(|short| Ok(apply_one(&short, node, ids)?));
+        applied.map_err(FileError::on("set the attributes of", path))?;
     }
     Ok(())
 }

@@ -5,6 +5,7 @@ use std::os::unix::fs::FileExt as _;
 
 use skep_files::FileError;
 
+use super::long_path::ShortPath;
 use super::plan::{Blob, Plan};
 use crate::error::Result;
 use crate::parallel;
@@ -68,7 +69,7 @@ fn write_run(
         let content = reader.open(blob.id, blob.location, encrypted.unwrap_or_default())?;
         for (file, offset) in &blob.goes_to {
             let (path, _) = &plan.made[*file];
-            let opened = File::options().write(true).open(path);
+            let opened = ShortPath::of(path).and_then(|it| File::options().write(true).open(&*it));
             let written = opened.and_then(|file| write_at(&file, &content, *offset));
             written.map_err(FileError::on("write", path))?;
             progress.add(u64::from(*offset == 0), content.len() as u64);

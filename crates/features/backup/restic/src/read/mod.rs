@@ -2,6 +2,7 @@
 
 mod attributes;
 mod contents;
+mod long_path;
 mod plan;
 
 use std::path::{Component, Path};

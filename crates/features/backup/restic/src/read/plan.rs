@@ -5,9 +5,10 @@ use std::fs::{self, File};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{CWD, FileType, Mode};
+use rustix::fs::{CWD, FallocateFlags, FileType, Mode};
 use skep_files::FileError;
 
+use super::long_path::ShortPath;
 use crate::error::Result;
 use crate::format::id::Id;
 use crate::format::name;
@@ -70,7 +71,8 @@ impl Plan {
     /// Creates the additional hard links of files.
     pub(super) fn link(&self) -> Result<()> {
         for (first, other) in &self.links {
-            fs::hard_link(first, other).map_err(FileError::on("link", other))?;
+            let link = || fs::hard_link(&*ShortPath::of(first)?, &*ShortPath::of(other)?);
+            link().map_err(FileError::on("link", other))?;
         }
         Ok(())
     }
@@ -89,7 +91,8 @@ impl Planning<'_> {
         }
         let below = node.subtree.take();
         let content = node.content.take();
-        create(&node, &path)?;
+        let created = ShortPath::of(&path).and_then(|short| create(&node, &short));
+        created.map_err(FileError::on("create", &path))?;
         if node.kind == NodeKind::File {
             self.blobs(&content.unwrap_or_default())?;
         }
@@ -145,19 +148,18 @@ fn length(location: BlobLocation) -> u64 {
 }
 
 /// Makes a file, still empty, of any kind. Only root may go into folders until all is restored.
-fn create(node: &Node, path: &Path) -> Result<()> {
+fn create(node: &Node, path: &Path) -> std::io::Result<()> {
     let special = |kind| -> std::io::Result<()> {
         // As the kernel splits it.
         rustix::fs::mknodat(CWD, path, kind, Mode::from_raw_mode(0o600), node.device)?;
         Ok(())
     };
-    let made = match node.kind {
+    match node.kind {
         NodeKind::Dir => fs::DirBuilder::new().mode(0o700).create(path),
         NodeKind::File => {
             let mut options = File::options();
             let options = options.write(true).create_new(true).mode(0o600);
-            // What is not written stays a hole.
-            options.open(path).and_then(|file| file.set_len(node.size))
+            options.open(path).and_then(|file| set_size(&file, node))
         }
         NodeKind::Symlink => std::os::unix::fs::symlink(node.target(), path),
         NodeKind::BlockDevice => special(FileType::BlockDevice),
@@ -168,6 +170,14 @@ fn create(node: &Node, path: &Path) -> Result<()> {
             let text = "files of this kind are not supported";
             Err(std::io::Error::new(std::io::ErrorKind::Unsupported, text))
         }
-    };
-    Ok(made.map_err(FileError::on("create", path))?)
+    }
+}
+
+/// What is not written stays a hole, unless the original had reserved its space.
+fn set_size(file: &File, node: &Node) -> std::io::Result<()> {
+    if node.skep_allocated {
+        // A file system that cannot, or has no room for it, still gets the content.
+        let _ = rustix::fs::fallocate(file, FallocateFlags::empty(), 0, node.size);
+    }
+    file.set_len(node.size)
 }

@@ -1,7 +1,8 @@
 //! Which snapshots of one volume name are backups of the same volume.
 //!
-//! A local volume is identified by its name and host. A replicated volume moves between hosts, and is identified by its
-//! id in the swarm. Tags of a snapshot say which kind it is of; snapshots of earlier releases have none.
+//! Here a local volume is identified by its name and host, which is what retention goes by. A restore also follows it
+//! to other hosts, by its [identity](super::identity). A replicated volume is identified by its id in the swarm. Tags of a
+//! snapshot say which kind it is of; snapshots of earlier releases have none.
 
 use serde::{Deserialize, Serialize};
 
@@ -12,6 +13,10 @@ use crate::format::timestamp::Timestamp;
 const LOCAL_TAG: &str = "skep.local=";
 /// Followed by the volume's id.
 const REPLICATED_TAG: &str = "skep.replicated=";
+/// Followed by the volume's identity, which moves and restores keep.
+const IDENTITY_TAG: &str = "skep.volume=";
+/// The snapshot has a dump. Followed by the preset or command that loads it.
+const LOAD_TAG: &str = "skep.load=";
 /// Followed by the size limit, if any, of a volume of the driver `skep`.
 const IMAGE_TAG: &str = "skep.image=";
 const MANUAL_TAG: &str = "skep.manual";
@@ -73,12 +78,52 @@ impl Snapshot {
         tags
     }
 
+    /// Its tags for a later snapshot of the same content. That one has no companions of its time.
+    pub(crate) fn tags_for_repetition(&self, local_id: &str) -> Vec<String> {
+        let kept = self
+            .tags
+            .iter()
+            .filter(|tag| !tag.starts_with(COMPANION_TAG));
+        let moved = |tag: &String| {
+            if tag.starts_with(LOCAL_TAG) {
+                format!("{LOCAL_TAG}{local_id}")
+            } else {
+                tag.clone()
+            }
+        };
+        kept.map(moved).collect()
+    }
+
     pub(crate) fn manual_tag() -> String {
         MANUAL_TAG.to_owned()
     }
 
     pub(crate) fn is_manual(&self) -> bool {
         self.tags.iter().any(|tag| tag == MANUAL_TAG)
+    }
+
+    pub(crate) fn identity_tag(identity: &str) -> String {
+        format!("{IDENTITY_TAG}{identity}")
+    }
+
+    /// Snapshots of 0.2.0 and earlier have none.
+    pub(crate) fn tagged_identity(&self) -> Option<&str> {
+        let mut tags = self.tags.iter();
+        tags.find_map(|tag| tag.strip_prefix(IDENTITY_TAG))
+    }
+
+    /// The identity of the local volume that it is of. A volume's first id is also its identity.
+    pub(crate) fn identity(&self) -> Option<&str> {
+        let local_id = self.local_id()?;
+        Some(self.tagged_identity().unwrap_or(local_id))
+    }
+
+    pub(crate) fn load_tag(load: &str) -> String {
+        format!("{LOAD_TAG}{load}")
+    }
+
+    pub(crate) fn load(&self) -> Option<&str> {
+        self.tags.iter().find_map(|tag| tag.strip_prefix(LOAD_TAG))
     }
 
     pub(crate) fn image_tag(size: &str) -> String {

@@ -10,8 +10,10 @@
 //! ```
 
 mod blobs;
+mod choice;
 mod create;
 mod history;
+mod identity;
 mod index;
 mod key_file;
 mod lock;
@@ -36,6 +38,7 @@ use crate::format::id::Id;
 use crate::store::{self, FileKind, Store};
 
 pub(crate) use blobs::BlobReader;
+pub use choice::Choice;
 pub(crate) use history::{History, Origin};
 pub use history::{Replicas, VolumeSnapshot};
 pub(crate) use index::{
@@ -43,7 +46,7 @@ pub(crate) use index::{
 };
 pub(crate) use lock::{Lock, LockKind};
 pub(crate) use pack::{BlobKind, EncryptedBlob, OpenPack, PackEntry};
-pub use snapshot::{Choice, Snapshot, Summary};
+pub use snapshot::{Snapshot, Summary};
 
 /// Before compressed JSON comes this byte.
 const COMPRESSED: u8 = 2;

@@ -12,6 +12,9 @@ use crate::format::id::Id;
 
 /// A pack of so many bytes takes no more blobs.
 pub(crate) const FULL: usize = 16 << 20;
+/// glibc maps a buffer of this size separately, and returns it to the system when it is freed. One that grows step by step
+/// stays in the heap of each thread that has added to it. Only the pages that are written take memory.
+const RESERVED_BYTES: usize = 32 << 20;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -83,6 +86,9 @@ impl OpenPack {
             length: position(blob.encrypted.len()),
             uncompressed_length: blob.uncompressed_length,
         });
+        if self.content.is_empty() {
+            self.content.reserve_exact(RESERVED_BYTES);
+        }
         self.content.extend_from_slice(&blob.encrypted);
         self.content.len() >= FULL
     }

@@ -1,13 +1,17 @@
 //! Makes backups.
 
+mod changes;
 mod content;
+mod dump;
 mod node;
 mod packer;
+mod repeat;
 mod walk;
 
 use std::fs::File;
+use std::io::Read;
 use std::os::fd::OwnedFd;
-use std::path::Path;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, sync_channel};
@@ -15,10 +19,12 @@ use std::sync::mpsc::{Receiver, sync_channel};
 use parking_lot::Mutex;
 use rustix::fs::{Mode, OFlags};
 use rustix::io::Errno;
+use serde::{Deserialize, Serialize};
 use skep_restic_codec::chunker::Chunker;
 
+use self::changes::changed_since;
 use self::content::{ContentError, Window};
-use self::walk::{FileJob, Walk, read_failed};
+use self::walk::{FileJob, Root, Walk, read_failed};
 use crate::error::Result;
 use crate::format::id::Id;
 use crate::format::timestamp::Timestamp;
@@ -33,20 +39,55 @@ use crate::store::FileKind;
 
 pub use crate::progress::Progress;
 pub(crate) use packer::Packer;
+pub(crate) use repeat::repeat;
 
-#[derive(Debug)]
-pub(crate) struct Source<'a> {
-    pub folder: &'a Path,
-    /// The volume's name.
-    pub name: &'a str,
-    pub local_id: &'a str,
-    pub host: &'a str,
-    pub replicas: Option<&'a Replicas>,
-    pub ids: &'a IdMap,
+/// File systems round the times of files down, some to this many seconds.
+const TIME_PRECISION_SECONDS: i64 = 2;
+
+/// What to back up.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct NewBackup {
+    pub volume: String,
+    /// Tells a local volume from earlier ones of its name on this host.
+    pub local_id: String,
+    /// Stays with a local volume when it is moved or restored.
+    pub identity: String,
+    pub replicas: Option<Replicas>,
+    pub folder: PathBuf,
+    pub ids: IdMap,
+    /// The repository that was there the last time. Without one, a new one is made where there is none.
+    pub repository: Option<String>,
     /// Set if the folder is a snapshot.
-    pub snapshot: Option<&'a VolumeSnapshot>,
-    pub image_size: Option<&'a str>,
+    pub snapshot: Option<VolumeSnapshot>,
+    /// The option `size` of a volume of the driver `skep` that is not replicated.
+    pub image_size: Option<String>,
+    /// No schedule has started it.
     pub is_manual: bool,
+    /// Set if a dump follows the job on the worker's input.
+    pub dump: Option<Dump>,
+    /// Whether to look for files that are written to during the backup.
+    pub reports_changes: bool,
+}
+
+/// How a backup stores its dump.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Dump {
+    /// The preset or command that loads it.
+    pub load: String,
+    /// The folder's files are stored too.
+    pub has_files: bool,
+}
+
+impl NewBackup {
+    fn tags(&self, is_incomplete: bool) -> Vec<String> {
+        let mut tags = Snapshot::tags_of(self.replicas.as_ref(), &self.local_id, is_incomplete);
+        tags.push(Snapshot::identity_tag(&self.identity));
+        tags.extend(self.snapshot.iter().flat_map(|it| it.tags(&self.volume)));
+        tags.extend(self.image_size.as_deref().map(Snapshot::image_tag));
+        tags.extend(self.is_manual.then(Snapshot::manual_tag));
+        tags.extend(self.dump.as_ref().map(|it| Snapshot::load_tag(&it.load)));
+        tags
+    }
 }
 
 /// A backup that was made, and what it lacks.
@@ -54,53 +95,66 @@ pub(crate) struct Source<'a> {
 pub(crate) struct Made {
     pub snapshot: Snapshot,
     pub missing: Option<String>,
+    /// A file that was written to meanwhile.
+    pub changed: Option<String>,
     pub missing_packs: usize,
     /// The ids of the snapshots that were listed when it began.
     pub earlier: Vec<String>,
 }
 
-/// Stores a folder as it is now.
+/// Stores a folder as it is now. `dump` is read only if the source has one.
 pub(crate) fn backup(
     repository: &Arc<Repository>,
-    source: &Source<'_>,
+    source: &NewBackup,
+    host: &str,
+    dump: &mut dyn Read,
     progress: &Progress,
 ) -> Result<Made> {
     let lock = Lock::take(repository, LockKind::Shared, progress)?;
-    let path = format!("/{}", source.name);
+    let path = format!("/{}", source.volume);
     let all = Snapshot::readable(repository)?.files;
-    let is_before = |it: &&Snapshot| it.hostname == source.host && it.paths == [path.as_str()];
+    let is_before = |it: &&Snapshot| it.hostname == host && it.paths == [path.as_str()];
     let before = all.iter().rfind(is_before);
     let (index, missing_packs) = Index::load_stored(repository)?;
     let (packer, reader) = (
         Packer::new(repository, &lock, &index),
         BlobReader::new(repository, &index),
     );
-    let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
-    let folder = rustix::fs::open(source.folder, flags, Mode::empty());
-    let folder =
-        folder.map_err(|error| read_failed(&source.folder.display().to_string(), error))?;
-    let time = source.snapshot.map_or_else(Timestamp::now, |it| it.time);
+    let time = source.snapshot.as_ref();
+    let time = time.map_or_else(Timestamp::now, |it| it.time);
     let storing = Storing {
         chunker: Chunker::new(repository.polynomial()?),
         packer: &packer,
         index: &index,
-        ids: source.ids,
+        ids: &source.ids,
         progress,
+        // Earlier releases have not synced the folder first.
+        settled_before: before
+            .filter(|it| it.tagged_identity().is_some())
+            .map(|it| it.time.seconds() - TIME_PRECISION_SECONDS),
     };
-    let tree = storing.run(&reader, folder, source.name, before.map(|it| it.tree))?;
+    let root = Root {
+        name: &source.volume,
+        before: before.map(|it| it.tree),
+        has_files: source.dump.as_ref().is_none_or(|it| it.has_files),
+        dump: match source.dump {
+            Some(_) => Some(dump::store(dump, &storing.chunker, &packer, progress)?),
+            None => None,
+        },
+    };
+    let folder = open_source(source, root.has_files)?;
+    let tree = storing.run(&reader, Arc::clone(&folder), root)?;
+    let changed = source.reports_changes.then(|| changed_since(&folder, time));
     packer.finish()?;
     progress.check()?;
     let missing = progress.missing();
-    let mut tags = Snapshot::tags_of(source.replicas, source.local_id, missing.is_some());
-    tags.extend(source.snapshot.iter().flat_map(|it| it.tags(source.name)));
-    tags.extend(source.image_size.map(Snapshot::image_tag));
-    tags.extend(source.is_manual.then(Snapshot::manual_tag));
+    let tags = source.tags(missing.is_some());
     let mut snapshot = Snapshot {
         time,
         parent: before.map(|it| it.id),
         tree,
         paths: vec![path],
-        hostname: source.host.to_owned(),
+        hostname: host.to_owned(),
         username: "root".to_owned(),
         tags,
         program_version: format!("skep {}", env!("CARGO_PKG_VERSION")),
@@ -123,9 +177,23 @@ pub(crate) fn backup(
     Ok(Made {
         snapshot,
         missing,
+        changed: changed.flatten(),
         missing_packs,
         earlier: all.iter().map(|it| it.id.to_string()).collect(),
     })
+}
+
+/// A write to a mapped page changes the file's times only if the page is clean. So all pages are written back first: then
+/// a file that is changed after it was read has a time from after the start of this backup.
+fn open_source(source: &NewBackup, has_files: bool) -> Result<Arc<OwnedFd>> {
+    let failed = |error| read_failed(&source.folder.display().to_string(), error);
+    let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
+    let folder = rustix::fs::open(&source.folder, flags, Mode::empty()).map_err(failed)?;
+    if has_files && source.snapshot.is_none() {
+        // The files of a disk that is full or failing still have to be saved.
+        let _ = rustix::fs::syncfs(&folder);
+    }
+    Ok(Arc::new(folder))
 }
 
 struct Storing<'a> {
@@ -134,16 +202,12 @@ struct Storing<'a> {
     index: &'a Index,
     ids: &'a IdMap,
     progress: &'a Progress,
+    /// The last backup has the content of a file whose times are unchanged only if they are before this Unix time.
+    settled_before: Option<i64>,
 }
 
 impl Storing<'_> {
-    fn run(
-        &self,
-        reader: &BlobReader<'_>,
-        folder: OwnedFd,
-        name: &str,
-        before: Option<Id>,
-    ) -> Result<Id> {
+    fn run(&self, reader: &BlobReader<'_>, folder: Arc<OwnedFd>, root: Root<'_>) -> Result<Id> {
         let (jobs, queue) = sync_channel(THREADS * 16);
         let queue = Mutex::new(queue);
         std::thread::scope(|scope| {
@@ -155,7 +219,7 @@ impl Storing<'_> {
             }
             let walk = Walk::new(self.packer, reader, self.ids, self.progress, jobs);
             // Dropping it stops the threads.
-            walk.volume(folder, name, before)
+            walk.volume(folder, root)
         })
     }
 
@@ -199,7 +263,9 @@ impl Storing<'_> {
         if node.content.is_none() {
             return Ok(None);
         }
-        let unchanged = job.before.as_ref().filter(|it| node.is_unchanged_since(it));
+        let is_settled = Some(node.ctime.seconds()) < self.settled_before;
+        let before = job.before.as_ref();
+        let unchanged = before.filter(|it| is_settled && node.is_unchanged_since(it));
         let known = unchanged.and_then(|before| before.content.clone());
         let is_stored = |blobs: &Vec<Id>| {
             let mut blobs = blobs.iter();

@@ -13,6 +13,9 @@ use crate::format::timestamp::Timestamp;
 use crate::format::tree::{Attribute, Bytes, Node, NodeKind};
 use crate::ids::IdMap;
 
+/// Smaller files are restored with holes for their zeros, which keeps the lists of most folders short.
+const MIN_RESERVED_BYTES: i64 = 1 << 20;
+
 /// The path of an entry of an open folder, for calls that take no folder.
 fn path_in(folder: impl AsFd, name: &OsStr) -> PathBuf {
     let mut path = format!("/proc/self/fd/{}/", folder.as_fd().as_raw_fd()).into_bytes();
@@ -74,6 +77,9 @@ pub(super) fn of(
         linktarget_raw: (!is_text).then_some(Bytes(target)),
         extended_attributes: attributes(&path_in(&folder, entry))?,
         device: if is_device { stat.st_rdev } else { 0 },
+        skep_allocated: is_file
+            && stat.st_size >= MIN_RESERVED_BYTES
+            && stat.st_blocks as i64 * 512 >= stat.st_size,
         content: is_file.then(Vec::new),
         subtree: None,
     })

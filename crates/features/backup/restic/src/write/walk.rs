@@ -18,7 +18,7 @@ use super::packer::Packer;
 use crate::error::{BackupError, Result};
 use crate::format::id::Id;
 use crate::format::name;
-use crate::format::reserved::is_reserved;
+use crate::format::reserved::{DUMP_FILE, is_reserved};
 use crate::format::tree::{Node, Tree};
 use crate::ids::IdMap;
 use crate::progress::Progress;
@@ -36,6 +36,17 @@ pub(super) struct FileJob {
     /// As the last backup has it.
     pub before: Option<Node>,
     pub answer: Sender<Result<Option<Node>>>,
+}
+
+/// What the top folder of a backup has.
+pub(super) struct Root<'a> {
+    /// The volume's name.
+    pub name: &'a str,
+    /// The tree of the last backup.
+    pub before: Option<Id>,
+    pub has_files: bool,
+    /// Its blobs are stored already.
+    pub dump: Option<Node>,
 }
 
 enum Entry {
@@ -58,7 +69,10 @@ pub(super) struct Walk<'a> {
     count: usize,
 }
 
-fn open_folder(at: impl std::os::fd::AsFd, name: &OsStr) -> std::result::Result<OwnedFd, Errno> {
+pub(super) fn open_folder(
+    at: impl std::os::fd::AsFd,
+    name: &OsStr,
+) -> std::result::Result<OwnedFd, Errno> {
     let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
     rustix::fs::openat(at, name, flags, Mode::empty())
 }
@@ -84,15 +98,26 @@ impl<'a> Walk<'a> {
     }
 
     /// Stores the volume as a folder of its name, and returns the folder that has nothing else.
-    pub(super) fn volume(mut self, source: OwnedFd, name: &str, before: Option<Id>) -> Result<Id> {
+    pub(super) fn volume(mut self, source: Arc<OwnedFd>, root: Root<'_>) -> Result<Id> {
+        let name = root.name;
         let stat = rustix::fs::fstat(&source);
         let node = stat.and_then(|stat| node::of(&source, OsStr::new("."), &stat, self.ids));
         let mut node = node.map_err(|error| read_failed("/", error))?;
         name.clone_into(&mut node.name);
         // The last backup only saves reading, and its packs may be missing.
-        let before = before.and_then(|id| self.before.tree(id).ok());
+        let before = root.before.and_then(|id| self.before.tree(id).ok());
         let before = before.and_then(|tree| tree.nodes.into_iter().find(|it| it.name == name));
-        let number = self.folder(Arc::new(source), "/", before.and_then(|node| node.subtree))?;
+        let mut top = Vec::new();
+        if root.has_files {
+            top = names(&source).map_err(|error| read_failed("/", error))?;
+        }
+        top.retain(|it| !is_reserved(it) && (root.dump.is_none() || it != DUMP_FILE));
+        let dump_at = top.partition_point(|it| it.as_os_str() < OsStr::new(DUMP_FILE));
+        let before = before.and_then(|node| node.subtree);
+        let mut entries = self.entries(&source, "/", &top[..dump_at], before)?;
+        entries.extend(root.dump.map(Entry::Ready));
+        entries.extend(self.entries(&source, "/", &top[dump_at..], before)?);
+        let number = self.enqueue(entries)?;
         while !self.waiting.is_empty() {
             self.store_first()?;
         }
@@ -103,6 +128,18 @@ impl<'a> Walk<'a> {
 
     /// Queues everything below a folder for storing, and returns the folder's number.
     fn folder(&mut self, folder: Arc<OwnedFd>, path: &str, before: Option<Id>) -> Result<usize> {
+        let names = names(&folder).map_err(|error| read_failed(path, error))?;
+        let entries = self.entries(&folder, path, &names, before)?;
+        self.enqueue(entries)
+    }
+
+    fn entries(
+        &mut self,
+        folder: &Arc<OwnedFd>,
+        path: &str,
+        names: &[OsString],
+        before: Option<Id>,
+    ) -> Result<Vec<Entry>> {
         // If this tree of the previous backup is damaged, it is ignored.
         let before = before.and_then(|id| self.before.tree(id).ok());
         let nodes = before.into_iter().flat_map(|tree| tree.nodes);
@@ -110,19 +147,20 @@ impl<'a> Walk<'a> {
             nodes.map(|node| (node.name.clone(), node)).collect();
         let shown: Arc<str> = path.into();
         let mut entries = Vec::new();
-        for name in names(&folder).map_err(|error| read_failed(path, error))? {
+        for name in names {
             self.progress.check()?;
-            if path == "/" && is_reserved(&name) {
-                continue;
-            }
-            let before = before.remove(&name::quote(&name));
-            let job = (&folder, &shown);
-            match self.entry(job, &name, before) {
+            let before = before.remove(&name::quote(name));
+            match self.entry((folder, &shown), name, before) {
                 Ok(entry) => entries.extend(entry),
                 Err(BackupError::File(error)) => self.progress.unread(error.to_string()),
                 Err(error) => return Err(error),
             }
         }
+        Ok(entries)
+    }
+
+    /// Returns the number of the folder with these entries.
+    fn enqueue(&mut self, entries: Vec<Entry>) -> Result<usize> {
         let number = self.count;
         self.count += 1;
         self.waiting.push_back((number, entries));
@@ -206,7 +244,7 @@ impl<'a> Walk<'a> {
 }
 
 /// Sorted, as restic wants them.
-fn names(folder: &OwnedFd) -> std::result::Result<Vec<OsString>, Errno> {
+pub(super) fn names(folder: &OwnedFd) -> std::result::Result<Vec<OsString>, Errno> {
     let mut names = Vec::new();
     for entry in Dir::read_from(folder)? {
         let entry = entry?;

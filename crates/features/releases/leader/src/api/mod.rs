@@ -20,10 +20,10 @@ use skep_store::records::Record as _;
 use tonic::{Code, Status};
 
 use crate::event_loop::TaskOutput;
-use crate::messages::{Action, Query, Submission};
+use crate::messages::{Action, Deployment, Query, Submission};
 use crate::records::{Progress, Source};
 use crate::service::Releases;
-use crate::{objects, specs, stacks};
+use crate::{data, objects, specs, stacks};
 
 const ROUTES: &[Route] = &[
     Route::unaudited("GET stacks/kept-objects", Viewer, |call, _| {
@@ -86,7 +86,7 @@ impl Feature for ReleasesFeature {
     }
 
     fn register(&self, setup: &mut Setup) {
-        setup.add_leader(Releases::new(setup.program.clone()));
+        setup.add_leader(Releases::new(setup.program.clone(), setup.program.clone()));
     }
 }
 
@@ -102,6 +102,7 @@ async fn deploy(mut call: Call, stack: &str) -> Result<Response> {
     call.audit(format!("deployed the stack {stack}"));
     require_support(&call, Capability::Releases)?;
     let (deployment, warnings) = admission::services(&call, ChangeKind::Release, request).await?;
+    require_backups(&call, &deployment)?;
     submit(&call, stack, Action::Deploy(deployment), warnings).await
 }
 
@@ -110,7 +111,20 @@ async fn check(mut call: Call, stack: &str) -> Result<Response> {
     require_support(&call, Capability::Releases)?;
     let objects = admission::new_objects(&mut request)?;
     let (deployment, warnings) = admission::services(&call, ChangeKind::Check, request).await?;
+    require_backups(&call, &deployment)?;
     submit(&call, stack, Action::Check(deployment, objects), warnings).await
+}
+
+/// An older leader would deploy without the backup. With status 501 the client would do so itself.
+fn require_backups(call: &Call, deployment: &Deployment) -> Result<()> {
+    let mut containers = deployment
+        .services
+        .iter()
+        .filter_map(|(spec, _)| spec.0.container_spec());
+    if containers.all(|container| data::protected_sources(container).next().is_none()) {
+        return Ok(());
+    }
+    require_support(call, Capability::Recovery).map_err(|error| ApiError::invalid(error.message))
 }
 
 async fn roll_back(mut call: Call, stack: &str) -> Result<Response> {
@@ -118,7 +132,11 @@ async fn roll_back(mut call: Call, stack: &str) -> Result<Response> {
     if request.keep_secrets || request.notify {
         require_support(&call, Capability::Stacks)?;
     }
-    call.audit(format!("rolled back the stack {stack}"));
+    if request.data {
+        require_support(&call, Capability::Recovery)?;
+    }
+    let with = if request.data { " with its data" } else { "" };
+    call.audit(format!("rolled back the stack {stack}{with}"));
     require_support(&call, Capability::Releases)?;
     submit(&call, stack, Action::RollBack(request), Vec::new()).await
 }
@@ -149,6 +167,8 @@ fn require_support(call: &Call, capability: Capability) -> Result<()> {
             node.hostname,
             if capability == Capability::Releases {
                 "releases of stacks"
+            } else if capability == Capability::Recovery {
+                "backups before releases"
             } else {
                 "records of stacks"
             }

@@ -4,26 +4,40 @@ use futures::StreamExt as _;
 use skep_api::{ApiError, Daemon, Manager, Result, ask, lookup::Search};
 use skep_lease::replica_set::mounts;
 use skep_lease::{ReplicaSet, VolumeRecord as _};
-use skep_manager::local_data::Claim;
+use skep_manager::local_data::{Claim, DataSlot, NodeVolume};
+use skep_manager::volumes::replicated::state;
 use skep_objects::swarmkit::{self as proto, mount, node_status::State};
+use skep_store::View;
 
 use super::volume_names::{CONCURRENT_NODES, NODE_TIMEOUT, inspect, is_own, is_plain, name_of};
 
-/// The id of the other node that has a volume: the primary of a replicated one. None on a worker, without a leader, if
-/// this node has it, or if no node has.
+/// The id of the other node that has a volume: the primary of a replicated one, or the node of a service's data. None on a
+/// worker, without a leader, if this node has it, or if no node has.
 pub async fn find(daemon: &Daemon, name: &str, search: Search) -> Result<Option<String>> {
     let Some(manager) = daemon.manager().ok().filter(|_| is_plain(name)) else {
         return Ok(None);
     };
     let local = daemon.engine.volumes().inspect(name).await;
-    if local.is_ok_and(|it| it.driver != skep_lease::DRIVER || it.scope != "global") {
-        return Ok(None);
+    let is_here = local.is_ok_and(|it| it.driver != skep_lease::DRIVER || it.scope != "global");
+    let own = daemon.swarm.node_id();
+    let of_service =
+        node_of_data(&daemon.swarm.view()?, name).filter(|it| Some(it) != own.as_ref());
+    // A volume here that no container uses may be one that the service has left behind.
+    let is_unused = daemon.engine.volumes().users_of(name).is_empty();
+    match of_service {
+        Some(_) if is_here && is_unused && search == Search::OfServices => {
+            return Err(ApiError::invalid(format!(
+                "this node has a volume {name}, but its service uses that of another node: say which with --node"
+            )));
+        }
+        Some(node) if is_unused => return Ok(Some(node)),
+        _ if is_here => return Ok(None),
+        _ => {}
     }
     // The leader is asked, since this manager's store may lag. A restore must also work after a loss of the quorum.
     let Ok(listed) = ask!(manager, list_volumes, proto::ListVolumesRequest::default()) else {
         return Ok(None);
     };
-    let own = daemon.swarm.node_id();
     let mut named = listed.volumes.iter().filter(|it| name_of(it) == name);
     if let Some(replica_set) = named.find_map(|it| ReplicaSet::of(it).transpose()) {
         let replica_set = replica_set.map_err(|it| ApiError::internal(it.to_string()))?;
@@ -41,6 +55,16 @@ pub async fn find(daemon: &Daemon, name: &str, search: Search) -> Result<Option<
         return Ok(None);
     }
     other_node_with(daemon, &manager, name).await
+}
+
+/// The node on which the swarm's services have their data under this name, if that is one node, and it is up.
+fn node_of_data(view: &View, name: &str) -> Option<String> {
+    let mut claims = Claim::on(view, name).ok()?;
+    claims.retain(|claim| claim.is_data && DataSlot::of_claim(view, claim).is_some());
+    let node = claims.pop()?.node;
+    let is_up = view.node(&node).is_some_and(|it| state(it) == State::Ready);
+    let is_only = claims.iter().all(|claim| claim.node == node);
+    (is_up && is_only && NodeVolume::is_on(view, name, &node)).then_some(node)
 }
 
 /// The only other node that has a volume of its own with this name.

@@ -59,6 +59,16 @@ pub(super) async fn copy(
     Ok(of_copies.unwrap_or(of_binds))
 }
 
+/// Makes only the copies that belong to this task alone.
+pub(super) async fn copy_privately(
+    host: &Host,
+    task: &Task,
+    dependencies: &Dependencies,
+) -> Result<(), TaskError> {
+    let provided = copied::provide(host, task, dependencies, Scope::Missing).await;
+    provided.map(drop)
+}
+
 /// A node that has not run the service yet has nothing in its volumes, not even the mounted directory.
 pub(super) async fn sync_copies(
     host: &Host,

@@ -1,22 +1,40 @@
-//! Backups of volumes, which only skep has: `POST /volumes/NAME/backup` and `/restore`, `GET /backups`, `POST /backups/check`.
+//! The routes of backups and of the recovery of lost nodes, which only skep has.
 //!
-//! Passwords and keys come in a header, so that they are in no log of requests.
+//! Passwords and keys come in a header or in the body, so that they are in no log of requests.
+
+mod deployed;
+mod recovery;
+mod restore;
+
+use std::time::Duration;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use futures::StreamExt as _;
+use http_body_util::BodyExt as _;
+use serde::Serialize;
 use skep_api::lookup::Search;
 use skep_api::{ApiError, Call, Feature, Operation, Response, Result, Role, Route, call};
 use skep_image::Progress;
-use skep_restic::{Choice, Credentials, Subset};
+use skep_restic::{Backup, Credentials, Subset};
 use tokio_util::sync::CancellationToken;
 
-use crate::{BackupFailure, Backups, RestoreRequest, Target};
+use self::deployed::Deployed;
+use crate::records::RestoreTest;
+use crate::{BackupFailure, Backups, Target};
+
+pub use recovery::restore_from_repository;
 
 /// JSON in base64, as `X-Registry-Auth` is.
 pub const CREDENTIALS_HEADER: &str = "x-skep-backup-credentials";
 
 /// Marks a request that a manager has forwarded to the volume's node.
 const FORWARDED_HEADER: &str = "x-skep-forwarded";
+
+const LOST_NODE: &str = "the connection to the volume's node was lost";
+
+/// How long a backup with `queue` waits for one that is running.
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(6 * 60 * 60);
 
 const ROUTES: &[Route] = &[
     Route::audited(
@@ -30,9 +48,31 @@ const ROUTES: &[Route] = &[
         "POST volumes/*/restore",
         Role::Operator,
         |it| format!("restored the volume {}", it.name),
-        |call, volume| Box::pin(restore(call, volume)),
+        |call, volume| Box::pin(restore::restore(call, volume)),
     )
     .early(),
+    Route::audited(
+        "POST volumes/*/test-restore",
+        Role::Operator,
+        |it| format!("tested a restore of the volume {}", it.name),
+        |call, volume| Box::pin(restore::test(call, volume)),
+    )
+    .early(),
+    Route::unaudited("GET swarm/recovery", Role::Admin, |call, _| {
+        Box::pin(recovery::plan(call))
+    }),
+    Route::audited(
+        "POST swarm/recovery/*/begin",
+        Role::Admin,
+        |it| format!("began to replace the node {}", it.name),
+        |call, node| Box::pin(recovery::begin(call, node)),
+    ),
+    Route::audited(
+        "POST swarm/recovery/*/finish",
+        Role::Admin,
+        |it| format!("replaced the node {}", it.name),
+        |call, node| Box::pin(recovery::finish(call, node)),
+    ),
     Route::unaudited("GET backups", Role::Operator, |call, _| {
         Box::pin(list_or_check(call))
     })
@@ -45,6 +85,16 @@ const ROUTES: &[Route] = &[
     )
     .early(),
 ];
+
+/// A backup, with the result of its restore test if this node has made that last.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Listed {
+    #[serde(flatten)]
+    backup: Backup,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    test: Option<RestoreTest>,
+}
 
 /// Its routes need [`Backups`] in the daemon's state.
 #[derive(Debug)]
@@ -73,11 +123,36 @@ async fn forward(mut call: Call, node: &str, root: &str) -> Result<Response> {
     let rest = path[path.find(root).unwrap_or_default()..].to_owned();
     let headers = call.request.headers_mut();
     headers.insert(FORWARDED_HEADER, http::HeaderValue::from_static("1"));
-    call.api.program.clone().forward(call, node, &rest).await
+    let has_progress = call.method() == http::Method::POST;
+    let response = call.api.program.clone().forward(call, node, &rest).await?;
+    if !has_progress || !response.status().is_success() {
+        return Ok(response);
+    }
+    // The client would otherwise blame its own connection.
+    let lost = serde_json::json!({"error": LOST_NODE, "errorDetail": {"message": LOST_NODE}});
+    let mut is_lost = false;
+    let chunks = response
+        .into_body()
+        .into_data_stream()
+        .scan((), move |(), chunk| {
+            let next = (!is_lost).then(|| {
+                is_lost = chunk.is_err();
+                Ok::<_, std::io::Error>(chunk.unwrap_or_else(|_| format!("\n{lost}\n").into()))
+            });
+            std::future::ready(next)
+        });
+    Ok(call::stream("application/json", chunks))
 }
 
 /// A destination with the credentials of a request.
 pub async fn target(call: &Call, volume: Option<&str>, destination: &str) -> Result<Target> {
+    let backups = call.api.state::<Backups>()?;
+    Ok(backups
+        .target(volume, destination, credentials(call)?)
+        .await?)
+}
+
+fn credentials(call: &Call) -> Result<Credentials> {
     let given = BASE64_STANDARD.decode(call.header(CREDENTIALS_HEADER));
     let read = given.map(|text| match text.is_empty() {
         true => Ok(Credentials::default()),
@@ -89,8 +164,7 @@ pub async fn target(call: &Call, volume: Option<&str>, destination: &str) -> Res
             "header {CREDENTIALS_HEADER} is not base64-encoded JSON"
         )));
     };
-    let backups = call.api.state::<Backups>()?;
-    Ok(backups.target(volume, destination, credentials).await?)
+    Ok(credentials)
 }
 
 /// Runs `work` until the client disconnects. In that case it has cleaned up by the time this returns.
@@ -121,6 +195,9 @@ async fn make(call: Call, volume: &str) -> Result<Response> {
     call.api.engine.volumes().inspect(volume).await?;
     let target = target(&call, Some(volume), call.query.get("to")).await?;
     let (backups, volume) = (call.api.state::<Backups>()?, volume.to_owned());
+    if call.query.flag("queue") {
+        backups.await_unlocked(&volume, QUEUE_TIMEOUT).await;
+    }
     answer(|progress, cancelled| async move {
         let made = backups.make(&volume, target, &progress, cancelled).await?;
         if made.is_first {
@@ -134,45 +211,15 @@ async fn make(call: Call, volume: &str) -> Result<Response> {
                 made.missing_packs
             ));
         }
+        if let Some(warning) = &made.warning {
+            progress.status(format!("WARNING: {warning}"));
+        }
         let (id, problem) = (made.backup.id.clone(), made.problem());
         progress.aux(serde_json::to_value(made.backup).unwrap_or_default());
         match problem {
             Some(problem) => Err(BackupFailure::Partial { id, problem }),
             None => Ok(()),
         }
-    })
-    .await
-}
-
-/// `POST /volumes/NAME/restore?from=PLACE`. The last line has the backup.
-async fn restore(call: Call, volume: &str) -> Result<Response> {
-    if let Some(node) = node_for(&call, volume, Search::OfServices).await? {
-        return forward(call, &node, "volumes").await;
-    }
-    let query = &call.query;
-    let target = target(&call, Some(volume), query.get("from")).await?;
-    let source = Some(query.get("volume")).filter(|name| !name.is_empty());
-    let request = RestoreRequest {
-        volume: volume.to_owned(),
-        choice: Choice {
-            volume: source.unwrap_or(volume).to_owned(),
-            host: query.get("host").to_owned(),
-            moment: query.get("moment").to_owned(),
-            ..Choice::default()
-        },
-        part: query.get("path").into(),
-        force: query.flag("force"),
-    };
-    let backups = call.api.state::<Backups>()?;
-    answer(|progress, cancelled| async move {
-        let restored = backups.restore(&request, target, &progress, cancelled);
-        let backup = restored.await?;
-        if backup.incomplete {
-            progress
-                .status("WARNING: this backup lacks files that could not be read when it was made");
-        }
-        progress.aux(serde_json::to_value(backup).unwrap_or_default());
-        Ok(())
     })
     .await
 }
@@ -188,10 +235,22 @@ async fn list_or_check(call: Call) -> Result<Response> {
         Err(error) if is_check => return Err(error),
         Ok(None) | Err(_) => {}
     }
-    let target = target(&call, volume, from).await?;
+    let target = match volume {
+        Some(volume) => {
+            Deployed::of(&call, volume, volume, None)
+                .target(&call, volume, volume)
+                .await?
+        }
+        None => target(&call, None, from).await?,
+    };
     let backups = call.api.state::<Backups>()?;
     if !is_check {
-        return call::ok(&backups.list(target).await?);
+        let listed = backups.list(target).await?.into_iter().map(|backup| {
+            let test = backups.0.records.last(&backup.volume).test;
+            let test = test.filter(|test| test.backup == backup.id);
+            Listed { backup, test }
+        });
+        return call::ok(&Vec::from_iter(listed));
     }
     let data = call.query.flag("data").then_some(Subset::ALL);
     answer(|progress, cancelled| async move {
