@@ -30,7 +30,7 @@ fn start(flags: &str) -> (Cluster, usize, usize) {
     (cluster, primary, standby)
 }
 
-fn await_doctor(manager: &Host, text: &str, is_listed: bool) {
+pub(super) fn await_doctor(manager: &Host, text: &str, is_listed: bool) {
     eventually(&format!("the doctor lists {text:?}: {is_listed}"), || {
         let printed = manager.skep(&["swarm", "doctor"]).stdout;
         (printed.contains(text) == is_listed)

@@ -7,7 +7,8 @@ use skep_runtime::image_disk::LoopDevice;
 use skep_testkit::database::{self, VOLUME, Writers, await_standby, row_after};
 use skep_testkit::{Cluster, eventually};
 
-use crate::replication::{SKEP, await_text, docker};
+use super::risks::await_doctor;
+use crate::replication::{SKEP, await_text, docker, set_aside};
 
 fn deploy(cluster: &Cluster, options: &str) {
     let volume = format!("{{driver: skep, driver_opts: {{copies: '2', {options}}}}}");
@@ -69,6 +70,22 @@ fn a_failover_loses_rows_only_after_sync_is_switched_off() {
     writers.await_restart(|| _ = docker(&cluster.hosts[0], &change).ok());
     assert!(queue_size(&cluster, &writers) > 16 * 1024);
     assert_ne!(fail_over(&cluster, &writers), 0);
+    await_doctor(&cluster.hosts[0], "a failover has lost", true);
+}
+
+#[test]
+fn failovers_without_a_loss_leave_no_warning_and_one_copy_on_each_node() {
+    let (cluster, writers) = start("size: 256m, sync: 'true'");
+    // The two workers take turns, so the first fails twice.
+    for _ in 0..3 {
+        assert_eq!(fail_over(&cluster, &writers), 0);
+    }
+    await_pair(&cluster, &writers);
+    for worker in &cluster.hosts[3..] {
+        assert_eq!(set_aside(worker).lines().count(), 1);
+    }
+    let printed = cluster.hosts[0].skep(&["swarm", "doctor"]).stdout;
+    assert!(!printed.contains("a failover has lost"), "{printed}");
 }
 
 #[test]

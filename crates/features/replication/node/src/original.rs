@@ -116,6 +116,9 @@ impl Original {
         self.inner.lock().disk = Disk::Mounted(tracker);
         let (mirror, mode) = (self.mirror(), flushing::mode(&self.volume));
         let mut state = self.volume.state.lock();
+        state.record.is_synchronous = mirror.is_some();
+        // Without this record, the doctor only warns needlessly after a failover.
+        let _ = self.volume.save(&mut state);
         (state.flushes.mirror, state.flushes.mode) = (mirror, mode);
         state.update_watchdog();
         drop(state);

@@ -40,6 +40,8 @@ pub(super) struct Record {
     lease: Saved,
     /// This node has written to the image, and has not made sure since that others have all of it.
     pub is_original: bool,
+    /// The image was last mounted as a synchronous volume, so a standby has every write that was acknowledged.
+    pub is_synchronous: bool,
     /// The primary last said that the replica here exceeds the maximum lag.
     pub is_behind: bool,
     /// Of the replicas that this node has sent to, by node.
@@ -230,6 +232,7 @@ impl Volume {
     pub fn become_original(&self) -> Result<(), String> {
         let mut state = self.state.lock();
         state.record.is_original = true;
+        state.record.is_synchronous = false;
         self.save(&mut state)?;
         drop(state);
         self.facts.lock().snapshot_time = None;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use skep_blocks::ReplicaImage;
-use skep_engine::volume::Gate;
+use skep_engine::volume::{AsideReason, Gate};
 use skep_lease::messages::VolumeAssignment;
 use skep_lease::replica_set::has_changes_of_its_own;
 use skep_lease::{Conversion, ConversionKind, ConversionProgress, ReplicaSet, STANDBY_TIMEOUT};
@@ -280,7 +280,7 @@ impl Reconciler<'_> {
         let replica = ReplicaImage::at(&volume.place.dir());
         let member = assignment.replica_set.member(&volume.context.node);
         let taken_at = member.and_then(|member| member.taken_at);
-        let is_original = volume.state.lock().record.is_original;
+        let record = volume.state.lock().record.clone();
         let own = replica.snapshot().map(|snapshot| snapshot.at);
         let is_set_aside = match role {
             Role::Removed => false,
@@ -288,13 +288,18 @@ impl Reconciler<'_> {
                 receiver::open(volume).map_err(|error| error.to_string())?;
                 true
             }
-            _ => is_original && has_changes_of_its_own(own, taken_at),
+            _ => record.is_original && has_changes_of_its_own(own, taken_at),
         };
         if is_set_aside && replica.image().exists() {
-            let has_lost_writes = role != Role::Stranger;
-            let name = volume
-                .place
-                .set_aside(volume.options().size, has_lost_writes);
+            let reason = if role == Role::Stranger {
+                AsideReason::Left
+            } else if record.is_synchronous && taken_at.is_some() {
+                // A forced failover removes the old primary from the members, so this one went to the standby.
+                AsideReason::LosslessFailover
+            } else {
+                AsideReason::LossyFailover
+            };
+            let name = volume.place.set_aside(volume.options().size, reason);
             let name = name.map_err(|error| error.to_string())?;
             warn!(volume.name = %name, "data of a replicated volume kept as a local volume: it may have unreplicated changes");
         }
