@@ -14,14 +14,18 @@ const FILES: [&str; 5] = ["license", "licence", "copying", "copyright", "notice"
 pub fn collect(targets: &[&str]) -> Result<String> {
     let metadata = metadata(targets)?;
     let mut texts: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    // The dashboard bundles it. Its licence is the file's first comment.
-    let lexer = std::fs::read_to_string(
-        crate::source().join("../crates/clients/dashboard/assets/yaml-lexer.js"),
-    )?;
-    let (licence, _) = lexer
-        .split_once("*/")
-        .context("the licence of yaml-lexer.js")?;
-    texts.insert(licence.to_owned(), vec!["yaml of npm (ISC)".to_owned()]);
+    // The dashboard bundles these. The licence is each file's first comment.
+    for (file, package) in [
+        ("yaml-lexer.js", "yaml of npm (ISC)"),
+        ("uplot.js", "uplot of npm (MIT)"),
+    ] {
+        let assets = crate::source().join("../crates/clients/dashboard/assets");
+        let text = std::fs::read_to_string(assets.join(file))?;
+        let (licence, _) = text
+            .split_once("*/")
+            .with_context(|| format!("the licence of {file}"))?;
+        texts.insert(licence.to_owned(), vec![package.to_owned()]);
+    }
     for package in linked(&metadata)? {
         let word = |key: &str| package[key].as_str().unwrap_or_default();
         let crate_name = format!("{} {} ({})", word("name"), word("version"), word("license"));

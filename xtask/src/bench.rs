@@ -19,6 +19,7 @@ const BENCHES: &[(&str, &str, &str, &str)] = &[
     ("encryption", "skep-bench", "--bin", "encryption"),
     ("idle", "skep-bench", "--bin", "idle"),
     ("images", "skep-bench", "--bin", "images"),
+    ("logs", "skep-bench", "--bin", "logs"),
     ("managers", "skep-bench", "--bin", "managers"),
     ("volumes", "skep-bench", "--bin", "volumes"),
     ("move", "skep-bench", "--bin", "moves"),

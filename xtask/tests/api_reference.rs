@@ -99,8 +99,12 @@ fn served(source: &str) -> BTreeSet<String> {
 }
 
 fn is_dockers(route: &str) -> bool {
-    let (_, path) = route.split_once(' ').unwrap();
+    let (method, path) = route.split_once(' ').unwrap();
     let (first, rest) = path.split_once('/').unwrap_or((path, "."));
+    // Docker deletes only whole objects.
+    if method == "DELETE" && rest != "*" {
+        return false;
+    }
     DOCKER
         .iter()
         .any(|(name, paths)| *name == first && paths.split_whitespace().any(|it| it == rest))

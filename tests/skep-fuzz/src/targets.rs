@@ -88,6 +88,11 @@ pub const TARGETS: &[Target] = &[
         seeds::registry_requests,
     ),
     target("job_label", skep_jobs::fuzz::label, skep_jobs::fuzz::seeds),
+    target(
+        "monitoring_value",
+        monitoring_value,
+        seeds::monitoring_values,
+    ),
     target("template", skep_cli::fuzz::template, seeds::templates),
     target("task_template", task_template, seeds::task_templates),
     target("file_packets", file_packets, seeds::packets),
@@ -272,6 +277,18 @@ fn file_packets(mut bytes: &[u8]) {
 
 fn tree_stream(bytes: &[u8]) {
     skep_tree_sync::fuzz::stream(scratch().path(), bytes);
+}
+
+/// A value of a label or setting, or the pattern of a log search.
+fn monitoring_value(bytes: &[u8]) {
+    let value = text(bytes);
+    let _ = skep_objects::canary::CanaryMode::parse(&value);
+    let _ = skep_objects::kept_logs::DiskLimit::parse(&value);
+    let _ = skep_objects::kept_logs::parse_keep(&value);
+    for metric in skep_objects::thresholds::Metric::ALL {
+        let _ = metric.parse(&value);
+    }
+    let _ = skep_kept_logs::Pattern::new(&value).map(|pattern| pattern.matches(bytes));
 }
 
 fn dockerignore(bytes: &[u8]) {

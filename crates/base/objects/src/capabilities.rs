@@ -19,6 +19,8 @@ pub enum Capability {
     Encryption,
     /// Reports and moves of local volumes.
     LocalData,
+    /// Kept logs, thresholds, canaries and maintenance pages.
+    Monitoring,
     /// Secret variables, one-off tasks, hooks and schedules.
     Operations,
     /// Updates that wait on the leader for a slow registry.
@@ -39,12 +41,13 @@ pub enum Capability {
     Upgrade,
 }
 
-const NAMES: [(Capability, &str); 14] = [
+const NAMES: [(Capability, &str); 15] = [
     (Capability::AddedSubnets, "added-subnets"),
     (Capability::BoundPorts, "bound-ports"),
     (Capability::Compose, "compose"),
     (Capability::Encryption, "encryption"),
     (Capability::LocalData, "local-data"),
+    (Capability::Monitoring, "monitoring"),
     (Capability::Operations, "operations"),
     (Capability::PendingLookups, "pending-lookups"),
     (Capability::Recovery, "recovery"),
@@ -90,6 +93,7 @@ impl Capability {
             | Self::Compose
             | Self::Encryption
             | Self::LocalData
+            | Self::Monitoring
             | Self::PendingLookups
             | Self::Recovery
             | Self::Releases

@@ -33,6 +33,8 @@ pub enum UpdateKind {
     UnresolvedImage,
     ScheduledRestart,
     ScheduledJob,
+    Canary,
+    CanaryFailed,
     Ordinary,
 }
 
@@ -46,6 +48,8 @@ impl UpdateKind {
             _ if message.starts_with(LOOKUP_MESSAGE) => Self::ImageLookup,
             _ if message.starts_with(UNRESOLVED_MESSAGE) => Self::UnresolvedImage,
             _ if message.starts_with(HOOK_FAILED_MESSAGE) => Self::HookFailed,
+            _ if message.starts_with(crate::canary::CANARY_MESSAGE) => Self::Canary,
+            _ if message.contains(crate::canary::CANARY_FAILED) => Self::CanaryFailed,
             _ => Self::Ordinary,
         }
     }

@@ -6,7 +6,7 @@
 import { cachedGet } from "./cache.js";
 import { h } from "./dom.js";
 import { byteSize, dateText, parseTime } from "./format.js";
-import { enginePath } from "./live.js";
+import { enginePath, reachableNodes } from "./live.js";
 import { pageTitle, serviceLinks, servicesMounting } from "./objects.js";
 import { emptyText, fromNodes, nodeName } from "./requests.js";
 import { table } from "./table.js";
@@ -30,8 +30,8 @@ import { isReplicated, primaryOf } from "./volume-replicas.js";
 const POLL_SECONDS = 5;
 
 /** Every volume once, with its `node`. For a replicated one that is the primary, which alone knows its backups. */
-export function allVolumes() {
-  const answers = fromNodes("/volumes", POLL_SECONDS);
+export function allVolumes(seconds = POLL_SECONDS, nodes = reachableNodes()) {
+  const answers = fromNodes("/volumes", seconds, nodes);
   /** @type {Map<string, any>} */
   const volumes = new Map();
   const listed = answers.flatMap(({ node, data }) =>

@@ -10,7 +10,7 @@ import { h } from "./dom.js";
  * @type {{ [name: string]: string | undefined }}
  */
 const PATHS = {
-  Swarm: "M8 3h8l5 9-5 9H8l-5-9zM10 9h4l2 3-2 3h-4l-2-3z",
+  Overview: "M8 3h8l5 9-5 9H8l-5-9zM10 9h4l2 3-2 3h-4l-2-3z",
   Host: "M3 4h18v12H3zM8 20h8M12 16v4",
   Services: "M12 3l8 4v10l-8 4-8-4V7zM4 7l8 4 8-4M12 11v10",
   Stacks: "M12 3l9 5-9 5-9-5zM3 12l9 5 9-5M3 16l9 5 9-5",

@@ -15,6 +15,9 @@ import { taskName } from "./swarm.js";
 
 const ESCAPES = /\x1b(?:\[[\d;?]*[ -/]*[@-~]|\][^\x07\x1b]*(?:\x07|\x1b\\)|[@-_])/g;
 
+/** @param {string} text */
+export const withoutEscapes = (text) => (text.includes("\x1b") ? text.replace(ESCAPES, "") : text);
+
 /**
  * Who wrote a line, by its attributes: they are the same for all lines of a task.
  * @type {Map<string, { task: string, from: string }>}
@@ -39,8 +42,7 @@ export function parseLogLine(record, isOfTasks, isError) {
   const afterTime = record.indexOf(" ") + 1;
   const begin = isOfTasks ? record.indexOf(" ", afterTime) + 1 : afterTime;
   const { task, from } = isOfTasks ? writerOf(record.slice(afterTime, begin)) : { task: "", from: "" };
-  let text = record.slice(begin);
-  if (text.includes("\x1b")) text = text.replace(ESCAPES, "");
+  let text = withoutEscapes(record.slice(begin));
   if (text.endsWith("\r")) text = text.slice(0, -1);
   return { at: record.slice(0, afterTime - 1), from, task, text, isError };
 }

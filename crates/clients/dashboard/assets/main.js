@@ -25,7 +25,7 @@ import { pluginsView } from "./plugins.js";
 import { onRedraw, redraw } from "./redraw.js";
 import { hasRegistries, registriesView } from "./registries.js";
 import { withErrors } from "./requests.js";
-import { isUnsupported, route, VIEWS } from "./route.js";
+import { isUnsupported, MENU, route, VIEWS } from "./route.js";
 import { openSearch } from "./search.js";
 import { secretsOrConfigsView } from "./secrets.js";
 import { createService } from "./service-forms.js";
@@ -108,6 +108,21 @@ function draw() {
   if (hasRegistries()) shown.push(["registries", "Registries", true]);
   if (session.role === "administers" && isManager() && session.team) shown.push(["people", "Users", true]);
   const wrong = isManager() ? (swarm.problems ?? []).filter((problem) => problem.level === "bad").length : 0;
+  const menuEntry = (/** @type {[string, string, boolean]} */ [name, text]) =>
+    h(
+      "a",
+      { key: name + text, href: `#/${name}`, "aria-current": place === name ? "page" : undefined },
+      iconFor(text),
+      text,
+      name === "" && wrong > 0 && h("span", { class: "wrong-count", title: plural(wrong, "problem") }, wrong),
+    );
+  const menuGroup = (/** @type {[string, string[]]} */ [title, names]) => {
+    const entries = names.flatMap((name) => shown.filter(([view]) => view === name)).map(menuEntry);
+    const heading = title && h("p", { "aria-hidden": "true" }, title);
+    return (
+      entries.length > 0 && h("div", { key: title, role: "group", "aria-label": title || undefined }, heading, entries)
+    );
+  };
   render(
     page,
     h("a", { class: "skip", href: "#content", onclick: skipToContent }, "Skip to content"),
@@ -142,15 +157,7 @@ function draw() {
     h(
       "nav",
       { class: "views", "aria-label": "Main navigation" },
-      shown.map(([name, text]) =>
-        h(
-          "a",
-          { key: name + text, href: `#/${name}`, "aria-current": place === name ? "page" : undefined },
-          iconFor(text),
-          text,
-          name === "" && wrong > 0 && h("span", { class: "wrong-count", title: plural(wrong, "problem") }, wrong),
-        ),
-      ),
+      MENU.map(menuGroup),
       session.password && button("Change password", () => changePassword(loadSession), { kind: "plain small" }),
     ),
     swarm.connectionError && lostMessage(session.team),

@@ -1,8 +1,9 @@
 /**
- * The swarm at a glance: problems, the nodes side by side, and tasks in them as boxes.
+ * The swarm at a glance: problems, applications, the nodes side by side, and tasks in them as boxes.
  * @module
  */
 
+import { applicationCard } from "./applications.js";
 import { h } from "./dom.js";
 import { byteSize, listText, plural } from "./format.js";
 import { isActive, swarm } from "./live.js";
@@ -15,13 +16,14 @@ import {
   isUpdating,
   nodesInOrder,
   serviceName,
+  servicesByStack,
   stateText,
   taskCounts,
   taskName,
   taskReason,
   taskTone,
 } from "./swarm.js";
-import { button, emptyMessage, isAllowed, meter, serviceColour, serviceDot } from "./ui.js";
+import { button, emptyMessage, isAllowed, link, meter, serviceColour, serviceDot } from "./ui.js";
 
 /** The service that the pointer is on. */
 let highlighted = "";
@@ -64,7 +66,7 @@ export function overview() {
     h(
       "header",
       { class: "title" },
-      h("h1", null, "Swarm"),
+      h("h1", null, "Overview"),
       h(
         "p",
         { class: "quiet" },
@@ -89,6 +91,8 @@ export function overview() {
               services.length ? "No problems detected." : "The swarm is ready.",
             ),
     ),
+    applications(),
+    h("h2", { key: "nodes" }, "Nodes"),
     services.length
       ? h("ul", { class: "legend", "aria-label": "Services" }, services.slice(0, 60).map(legendItem))
       : emptyMessage(
@@ -97,6 +101,20 @@ export function overview() {
         ),
     waitingTasks(),
     h("section", { class: `map ${highlighted ? "is-pointed" : ""}`, "aria-label": "Nodes" }, nodes.map(nodeCard)),
+  ];
+}
+
+/** Each card makes requests of its own. */
+const MAX_APPLICATIONS = 24;
+
+function applications() {
+  const stacks = [...servicesByStack()];
+  if (!stacks.length) return null;
+  const cards = stacks.slice(0, MAX_APPLICATIONS).map(([name, services]) => applicationCard(name, services));
+  return [
+    h("h2", { key: "applications" }, "Applications"),
+    h("div", { key: "cards", class: "cards applications" }, cards),
+    stacks.length > MAX_APPLICATIONS && link("#/stacks", `All ${plural(stacks.length, "stack")}`),
   ];
 }
 

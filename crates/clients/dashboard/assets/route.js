@@ -10,7 +10,7 @@ import { cachedGet } from "./cache.js";
  * @type {[string, string, boolean][]}
  */
 export const VIEWS = [
-  ["", "Swarm", true],
+  ["", "Overview", true],
   ["services", "Services", true],
   ["stacks", "Stacks", true],
   ["domains", "Domains", true],
@@ -25,6 +25,18 @@ export const VIEWS = [
   ["alerts", "Alerts", true],
   ["events", "Events", false],
   ["plugins", "Plugins", false],
+];
+
+/**
+ * The groups of the menu, with their views. The first has no title.
+ * @type {[string, string[]][]}
+ */
+export const MENU = [
+  ["", [""]],
+  ["Applications", ["stacks", "services", "domains"]],
+  ["Data", ["volumes", "backups", "secrets", "configs"]],
+  ["Infrastructure", ["nodes", "containers", "networks", "images", "registries", "plugins"]],
+  ["Operations", ["alerts", "events", "people"]],
 ];
 
 /**

@@ -9,7 +9,7 @@ import { iconFor } from "./icons.js";
 import { timeElement } from "./ui.js";
 
 /** @typedef {{ Address: string, Certificate: string, Expires: string }} Route */
-/** @typedef {{ Places: Route[], Trouble: string }} Domains */
+/** @typedef {{ Places: Route[], Trouble: string, Maintenance?: string }} Domains */
 
 /** Issuing a certificate takes a few seconds, and no event reports it. */
 const POLL_SECONDS = 3;
@@ -30,10 +30,13 @@ function certificate({ Address, Certificate, Expires }) {
   return [`certificate issued by ${Certificate}, expires `, timeElement(Date.parse(Expires))];
 }
 
+/** @param {any} service @returns {Domains | null} */
+export const domainsOf = (service) =>
+  mayHaveDomains(service) ? recentGet(`/services/${service.ID}/names`, "", POLL_SECONDS).data : null;
+
 /** @param {any} service */
 export function serviceDomains(service) {
-  /** @type {Domains | null} */
-  const names = mayHaveDomains(service) ? recentGet(`/services/${service.ID}/names`, "", POLL_SECONDS).data : null;
+  const names = domainsOf(service);
   if (!names || (!names.Places.length && !names.Trouble)) return null;
   return h(
     "section",

@@ -10,6 +10,7 @@ import { problemsOf } from "./problems.js";
 import { imageName, plural } from "./format.js";
 import { failuresTab } from "./history.js";
 import { isActive, swarm, tasksOf } from "./live.js";
+import { logSearchView } from "./log-search.js";
 import { sourceOfServices } from "./log-source.js";
 import { logView } from "./logs.js";
 import { serviceCharts } from "./metrics.js";
@@ -20,6 +21,7 @@ import { serviceData } from "./service-data.js";
 import { serviceDomains } from "./service-domains.js";
 import { hasRuns, runsTab } from "./service-runs.js";
 import { settingsTab } from "./service-settings.js";
+import { canaryState, maintenanceButton } from "./service-traffic.js";
 import { publishedPorts, taskCountBadge } from "./services.js";
 import { isStopped } from "./stack-switch.js";
 import {
@@ -57,7 +59,8 @@ export function serviceView(id, part) {
   const parts = /** @type {{ [part: string]: () => Child }} */ ({
     "": () => tasksTab(service),
     logs: () => logView(sourceOfServices([service])),
-    load: () => serviceCharts(service) ?? emptyMessage("These nodes do not record metrics."),
+    search: () => logSearchView([service]),
+    load: () => serviceCharts([service]),
     runs: () => runsTab(service),
     failures: () => failuresTab(service),
     settings: () => settingsTab(service),
@@ -88,10 +91,11 @@ export function serviceView(id, part) {
       h(
         "div",
         { class: "buttons" },
-        !kind.startsWith("global") && operatorButton("Scale", () => scaleService(service), { kind: "main" }),
-        operatorButton("Update", () => updateImage(service)),
+        operatorButton("Update", () => updateImage(service), { kind: "main" }),
+        !kind.startsWith("global") && operatorButton("Scale", () => scaleService(service)),
         operatorButton(service.JobStatus ? "Run now" : "Restart", () => restartService(service)),
         before && operatorButton("Roll back", () => rollBackService(service, differences(service.Spec, before))),
+        maintenanceButton(service),
         operatorButton("Commands", () => showCommands(service)),
         operatorButton("Remove", () => removeService(service), { kind: "plain bad" }),
       ),
@@ -106,6 +110,7 @@ export function serviceView(id, part) {
     tabs(base, part, [
       ["", "Tasks"],
       ["logs", "Logs"],
+      ["search", "Search logs"],
       ...(hasRuns(service) ? [RUNS_TAB] : []),
       ["failures", "Failures"],
       ["load", "Metrics"],
@@ -144,6 +149,7 @@ function updateProgress(service) {
       h("b", null, `${Math.min(done, total)} of ${plural(total, "task")} ${verb}`),
       isStopped ? ` · paused: ${status.Message}` : old.length > 0 && ` · ${old.length} on the previous version`,
     ),
+    canaryState(service),
     h(
       "div",
       { class: "progress-boxes", style: serviceColour(serviceName(service)) },

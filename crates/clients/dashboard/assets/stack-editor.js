@@ -14,9 +14,13 @@ import { redraw } from "./redraw.js";
 import { errorLine, errorText, nameError } from "./stack-errors.js";
 import { changesOf, planPicture } from "./stack-plan.js";
 import { servicesByStack } from "./swarm.js";
-import { button, operatorButton } from "./ui.js";
+import { button, isAllowed, operatorButton } from "./ui.js";
 
 const RECHECK_INTERVAL_MS = 3000;
+
+const NO_FILE = "The client that deployed this stack has not stored its file. Paste it to update the stack.";
+const FROM_COMMAND_LINE =
+  "This file was deployed from the command line. The values of its variables, and the files that it names, are not stored with it.";
 
 const EXAMPLE_FILE = `services:
   web:
@@ -31,7 +35,7 @@ const EXAMPLE_FILE = `services:
  * deployment failed, `kept` is what the swarm has of the file.
  * @typedef {{ name: string, stack: string, file: string, variables: string, prune: boolean, plan: any, mistake: string,
  *   refusal: string, output: string[], kept: string | null, isChanged: boolean, isDeploying: boolean,
- *   atomic: boolean, isChecking?: boolean, timer?: ReturnType<typeof setTimeout> }} Editor
+ *   atomic: boolean, isFromCommandLine?: boolean, isChecking?: boolean, timer?: ReturnType<typeof setTimeout> }} Editor
  */
 
 /**
@@ -54,6 +58,18 @@ async function keptText(what, name) {
   if (!newest) return "";
   const bytes = Uint8Array.from(atob(newest.Spec.Data ?? ""), (char) => char.charCodeAt(0));
   return new TextDecoder().decode(bytes);
+}
+
+/**
+ * The file of the last deployment, by any client. Viewers cannot read it, and a dockerd stores none.
+ * @param {string} name @returns {Promise<string>}
+ */
+async function deployedFile(name) {
+  if (!isAllowed("operates")) return "";
+  return get(`/stacks/${encodeURIComponent(name)}/source`).catch((error) => {
+    if (error.status !== 404) throw error;
+    return "";
+  });
 }
 
 /**
@@ -101,9 +117,11 @@ function openEditor(name) {
   editors.set(name, editor);
   if (!name) checkLater(editor);
   else
-    Promise.all([keptText("stack", name), keptText("variables", name)]).then(
-      ([file, variables]) => {
+    Promise.all([keptText("stack", name), keptText("variables", name), deployedFile(name)]).then(
+      ([typed, variables, deployed]) => {
+        const file = deployed || typed;
         editor.kept = file;
+        editor.isFromCommandLine = file !== typed;
         if (!editor.isChanged) Object.assign(editor, { file, variables });
         checkLater(editor);
         redraw();
@@ -140,11 +158,8 @@ export function stackEditor(name) {
       editor.kept === "" &&
         name &&
         !editor.file &&
-        h(
-          "p",
-          { class: "hint" },
-          "This stack was not deployed from the dashboard, so its file is not stored. Paste it to update the stack.",
-        ),
+        h("p", { class: "hint" }, isAllowed("operates") ? NO_FILE : "The file is shown to operators."),
+      editor.isFromCommandLine && h("p", { class: "hint" }, FROM_COMMAND_LINE),
       fileField(editor),
       warnings.map((warning, i) => h("p", { key: i, class: "hint" }, warning)),
       variablesField(editor),

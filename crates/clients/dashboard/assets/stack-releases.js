@@ -11,12 +11,14 @@ import { compareSpecs, differences } from "./diff.js";
 import { h } from "./dom.js";
 import { durationText, shellQuote } from "./format.js";
 import { table } from "./table.js";
+import { releaseOrigin, timelineOf } from "./timeline.js";
 import { badge, card, emptyMessage, formField, link, operatorButton, timeElement, ui } from "./ui.js";
 
 /**
  * Times are seconds since 1970.
  * @typedef {{ Number: number, State: string, Description: string, Created: number, Finished: number | null,
- *   Changed: string[], Log: string[], Error: string, RolledBackBy: number | null }} Release
+ *   Changed: string[], Log: string[], Error: string, RolledBackBy: number | null, User?: string, Commit?: string,
+ *   Message?: string }} Release
  */
 
 /** No event reports the progress of a release. */
@@ -27,6 +29,22 @@ const TONES = { running: "soon", succeeded: "good", failed: "bad" };
 
 /** @param {string} stack */
 const stackPath = (stack) => `/stacks/${encodeURIComponent(stack)}`;
+
+/** @param {Release} release */
+export const releaseState = (release) => badge(TONES[release.State] ?? "past", release.State);
+
+/**
+ * It offers the last release that has succeeded before the newest one that changed something.
+ * @param {string} stack
+ */
+export function rollBackButton(stack) {
+  const timeline = timelineOf(stack);
+  const changed = timeline.find((release) => release.Changed.length)?.Number ?? 0;
+  const target = timeline.find(
+    (release) => release.Number < changed && release.State === "succeeded" && !release.RolledBackBy,
+  );
+  return target && operatorButton("Roll back", () => rollBack(stack, target, timeline[0]));
+}
 
 /** @param {string} stack @param {string} number of the release to show, empty for the newest */
 export function releasesTab(stack, number) {
@@ -40,8 +58,19 @@ export function releasesTab(stack, number) {
     historyTable(stack, releases),
     shown
       ? [releaseCard(stack, shown, releases[0]), comparisonCard(stack, shown, releases)]
-      : emptyMessage(`Release ${number} is not in the history.`),
+      : earlierRelease(stack, number),
   ];
+}
+
+/** @param {string} stack @param {string} number */
+function earlierRelease(stack, number) {
+  const release = timelineOf(stack).find((known) => String(known.Number) === number);
+  if (!release) return emptyMessage(`Release ${number} is not in the history.`);
+  return card(
+    `Release ${number}: ${release.State}`,
+    h("p", null, "Deployed ", releaseOrigin(release), `. It changed ${release.Changed.join(", ")}.`),
+    h("p", { class: "quiet" }, "Its settings are no longer stored, so it cannot be compared or restored."),
+  );
 }
 
 /** @param {string} stack @param {Release[]} releases */
@@ -55,7 +84,7 @@ function historyTable(stack, releases) {
     down: true,
     columns: [
       { name: "Number", by: (row) => row.Number, cell: (row) => link(open(row), `Release ${row.Number}`) },
-      { name: "State", cell: (row) => badge(TONES[row.State] ?? "past", row.State) },
+      { name: "State", cell: releaseState },
       { name: "Created", cell: (row) => timeElement(row.Created * 1000) },
       { name: "Duration", wide: true, cell: (row) => (row.Finished ? durationText(row.Finished - row.Created) : "") },
       { name: "Changed", width: "2fr", wide: true, cell: (row) => row.Changed.join(", ") },
@@ -70,6 +99,7 @@ function releaseCard(stack, release, newest) {
   const output = (/** @type {string[]} */ lines) => h("pre", { class: "said", tabindex: 0 }, lines.join("\n"));
   return card(
     `Release ${release.Number}: ${release.State}`,
+    h("p", { class: "quiet" }, "Deployed ", releaseOrigin(release)),
     cause && h("p", { class: "error" }, cause),
     lastLines.length > 0 && output(lastLines),
     release.RolledBackBy && h("p", null, `Its rollback is release ${release.RolledBackBy}.`),

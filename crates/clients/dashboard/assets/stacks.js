@@ -4,21 +4,24 @@
  */
 
 import { requestJson } from "./api.js";
+import { stackFacts, stackState } from "./applications.js";
 import { cachedGet, invalidate } from "./cache.js";
 import { openDialog } from "./dialog.js";
 import { h } from "./dom.js";
 import { plural, shellQuote } from "./format.js";
 import { iconFor } from "./icons.js";
+import { logSearchView } from "./log-search.js";
 import { sourceOfServices } from "./log-source.js";
 import { logView } from "./logs.js";
+import { serviceCharts } from "./metrics.js";
 import { servicesTable } from "./services.js";
 import { stackEditor } from "./stack-editor.js";
-import { releasesTab } from "./stack-releases.js";
-import { isStopped, stackSwitch } from "./stack-switch.js";
+import { releasesTab, rollBackButton } from "./stack-releases.js";
+import { stackSwitch } from "./stack-switch.js";
 import { servicesByStack, STACK_LABEL, taskCounts } from "./swarm.js";
 import { table } from "./table.js";
 import {
-  badge,
+  card,
   emptyMessage,
   isAllowed,
   link,
@@ -41,14 +44,6 @@ function allStacks() {
       if (name && !stacks.has(name)) stacks.set(name, []);
     }
   return new Map([...stacks].sort());
-}
-
-/** @param {any[]} services */
-function stackState(services) {
-  const short = services.filter((service) => !taskCounts(service).isEnough).length;
-  if (!services.length) return badge("bad", "no services");
-  if (services.every(isStopped)) return badge("past", "stopped");
-  return short ? badge("bad", `${short} degraded`) : badge("good", "running");
 }
 
 const newStack = () =>
@@ -112,7 +107,12 @@ export function stackView(name, part, release) {
     if (isNew || part === "file") return stackEditor(isNew ? "" : name);
     if (part === "releases") return releasesTab(name, release);
     if (part === "logs" && services.length) return logView(sourceOfServices(services));
-    return servicesTable(services, `stack-${name}`, emptyMessage("This stack has no services."));
+    if (part === "search" && services.length) return logSearchView(services);
+    if (part === "metrics" && services.length) return serviceCharts(services);
+    return [
+      services.length > 0 && card(null, stackFacts(name, services)),
+      servicesTable(services, `stack-${name}`, emptyMessage("This stack has no services.")),
+    ];
   };
   return [
     h(
@@ -122,12 +122,13 @@ export function stackView(name, part, release) {
         "div",
         { class: "title-text" },
         h("p", { class: "way" }, link("#/stacks", "Stacks")),
-        h("h1", null, isNew ? "New stack" : name),
+        h("h1", null, isNew ? "New stack" : name, known && stackState(services)),
       ),
       known &&
         h(
           "div",
           { class: "buttons" },
+          rollBackButton(name),
           change && operatorButton(change.verb, change.open),
           operatorButton("Remove", () => removeStack(name), { kind: "plain bad" }),
         ),
@@ -135,8 +136,10 @@ export function stackView(name, part, release) {
     !isNew &&
       tabs(base, part, [
         ["", "Services"],
+        ["metrics", "Metrics"],
         ["releases", "Releases"],
         ["logs", "Logs"],
+        ["search", "Search logs"],
         ["file", "File"],
       ]),
     content(),

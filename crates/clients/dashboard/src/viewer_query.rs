@@ -10,7 +10,9 @@ pub(crate) fn parameters(route: &str) -> Vec<&'static str> {
     let names = match route {
         "GET events" => "since until",
         "GET system/df" => "type verbose",
-        "GET system/figures" => "container service host now day",
+        "GET system/figures" => "container service host now day month",
+        "GET logs" => "service task grep stdout stderr since until tail follow",
+        "GET routes/traffic" => "service",
         "GET services" => "status",
         "GET services/*" => "insertDefaults",
         "GET stacks/*/releases/*" => "after",

@@ -42,6 +42,7 @@ pub use interface::{
     LogRecord, Logs, ManagedContainer, OverlayAttachment, Phase, Reader, RemoveOptions, StreamKind,
     SwarmInfo, WaitCondition, Writer,
 };
+pub use logs::{handover as log_handover, parse as parse_log_line};
 pub use network::{AttachRequest, Attacher, Attachment, Attachments, PendingRequest, host_subnets};
 pub use node::processors;
 pub use plugin::{ManagedPlugins, PluginRequest};

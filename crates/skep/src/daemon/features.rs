@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use futures::FutureExt as _;
 use skep_api::{Feature, Setup};
-use skep_node::Features;
+use skep_monitoring::Monitor;
+use skep_node::{Features, StartNodeService};
 use skep_supervisor::supervise;
 use tokio_util::sync::CancellationToken;
 
@@ -18,6 +19,7 @@ pub const ALL: &[&dyn Feature] = &[
     &skep_local_data_leader::LocalDataFeature,
     &skep_jobs::JobsFeature,
     &skep_history::HistoryFeature,
+    &skep_monitoring::MonitoringFeature,
     &skep_encryption_leader::EncryptionFeature,
     &skep_proxy_leader::ProxyFeature,
     &skep_replication_leader::ReplicationFeature,
@@ -65,21 +67,24 @@ pub fn in_swarm(setup: &Setup, config: &Config) -> Features {
         .as_ref()
         .and_then(|it| it.domain.as_deref());
     let dashboard = domain.map(|it| (it, super::dashboard::PROXY_BACKEND));
-    Features::new(
-        setup.supervisor.clone(),
-        setup.leader.clone(),
-        vec![
-            // First, because the others must know whether to connect through the tunnel.
-            ("encryption", Arc::new(skep_encryption_node::start)),
-            ("volume replication", Arc::new(skep_replication_node::start)),
-            ("local volumes", Arc::new(skep_local_data_node::start)),
-            ("reverse proxy", skep_proxy_node::service(dashboard)),
-            ("image exchange", Arc::new(skep_images_node::start)),
-        ],
-    )
+    let mut on_nodes: Vec<(_, StartNodeService)> = vec![
+        // First, because the others must know whether to connect through the tunnel.
+        ("encryption", Arc::new(skep_encryption_node::start)),
+        ("volume replication", Arc::new(skep_replication_node::start)),
+        ("local volumes", Arc::new(skep_local_data_node::start)),
+        ("reverse proxy", skep_proxy_node::service(dashboard)),
+        ("image exchange", Arc::new(skep_images_node::start)),
+    ];
+    on_nodes.extend(
+        setup
+            .state::<Monitor>()
+            .map(|monitor| ("monitoring", monitor.node_service())),
+    );
+    Features::new(setup.supervisor.clone(), setup.leader.clone(), on_nodes)
 }
 
-/// Starts the services that live as long as the daemon. The result ends after `stop`, when backups have run their hooks.
+/// Starts the services that live as long as the daemon. The result ends after `stop`, when backups have run their hooks
+/// and the graphs are saved.
 pub fn spawn(api: &Arc<Api>, stop: &CancellationToken) -> tokio::task::JoinHandle<()> {
     let (own, stop_images) = (api.clone(), stop.clone());
     skep_async::spawn(stop.clone().run_until_cancelled_owned(async move {
@@ -93,7 +98,25 @@ pub fn spawn(api: &Arc<Api>, stop: &CancellationToken) -> tokio::task::JoinHandl
         };
         supervise(&status, &stop_images, run).await;
     }));
-    api.backups.spawn(stop.clone())
+    let backups = api.backups.spawn(stop.clone());
+    let monitoring = skep_async::spawn(monitor(api.clone(), stop.clone()));
+    skep_async::spawn(async move {
+        let _ = tokio::join!(backups, monitoring);
+    })
+}
+
+/// Keeps the logs of tasks, and records what the host and its containers use.
+async fn monitor(api: Arc<Api>, stop: CancellationToken) {
+    let Ok(monitor) = api.state::<Monitor>() else {
+        return;
+    };
+    let status = api.facts.supervisor.register("kept logs");
+    let keep_logs = supervise(&status, &stop, || monitor.logs.clone().run(&status));
+    let graphs = api.facts.supervisor.register("graphs");
+    let record = api
+        .usage_history
+        .record(&api.engine, &monitor.readings, &graphs, &stop);
+    tokio::join!(stop.run_until_cancelled(keep_logs), record);
 }
 
 #[cfg(test)]

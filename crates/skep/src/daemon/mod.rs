@@ -31,7 +31,6 @@ use std::time::{Duration, Instant};
 use skep_engine::{Engine, EngineConfig};
 use skep_image::SwarmMember;
 use skep_node::{Assembly, LocalEngine};
-use tokio_util::sync::CancellationToken;
 
 use crate::http::{Api, server};
 use crate::observe::log::{self, LogHandle};
@@ -235,8 +234,7 @@ async fn daemon(
     let dashboard = dashboard::spawn(&config, &api, &swarm, stop.clone());
     log_phase("dashboard", dashboard).await?;
     registry::spawn(&config, &api, &swarm, stop.clone()).await?;
-    record_usage(&config, &api, stop.clone());
-    let backups = features::spawn(&api, &stop);
+    let features = features::spawn(&api, &stop);
     let server = serve::Server::spawn(api.clone(), listeners, stop.clone());
     let metrics = Metrics {
         engine: engine.clone(),
@@ -264,7 +262,7 @@ async fn daemon(
         stop.cancel();
         api.build.shutdown().await;
         // Commands after a backup need their containers.
-        let _ = backups.await;
+        let _ = features.await;
         server.drain(OPEN_REQUESTS_TIMEOUT).await;
         if stop_containers {
             shutdown::stop_users_of_replicated(&engine).await;
@@ -310,15 +308,6 @@ fn log_settings(config: &Config) {
         *proxy = mask_password(proxy);
     }
     tracing::debug!(?config, "daemon starts with these settings");
-}
-
-/// Records what the host and its containers use, in the background.
-fn record_usage(config: &Config, api: &Api, stop: CancellationToken) {
-    let (history, engine) = (api.usage_history.clone(), api.engine.clone());
-    let data_root = config.engine.data_root.clone();
-    skep_async::spawn(stop.run_until_cancelled_owned(async move {
-        history.record(engine, &data_root).await;
-    }));
 }
 
 /// SIGHUP: what may change while running is taken from daemon.json, and an event says so.

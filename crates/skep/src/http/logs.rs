@@ -2,14 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::time::{Duration, SystemTime};
 
 use bytes::{Bytes, BytesMut};
 use futures::StreamExt;
-use skep_engine::{LogOptions, LogRecord};
+use skep_api::log_options::options;
+use skep_engine::LogRecord;
+use skep_objects::kept_logs::fixed_time;
 
 use super::call::{self, Call, Response};
-use super::error::{ApiError, Result};
+use super::error::Result;
 use super::frames::Framing;
 use super::query::Query;
 
@@ -52,20 +53,6 @@ impl LineStyle {
     }
 }
 
-/// Nine digits always, so that columns align.
-fn fixed_time(time: SystemTime) -> String {
-    let since = time
-        .duration_since(SystemTime::UNIX_EPOCH)
-        .unwrap_or_default();
-    let seconds = i64::try_from(since.as_secs()).unwrap_or(0);
-    let whole = skep_objects::api::encode::unix_time(seconds, 0);
-    format!(
-        "{}.{:09}Z",
-        whole.trim_end_matches('Z'),
-        since.subsec_nanos()
-    )
-}
-
 /// Go's `url.QueryEscape`.
 fn escape(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
@@ -79,49 +66,6 @@ fn escape(text: &str) -> String {
         }
     }
     escaped
-}
-
-/// Seconds since 1970, with a fraction or not, or a date, as `since` and `until` come.
-pub fn time_parameter(name: &str, text: &str) -> Result<Option<SystemTime>> {
-    if text.is_empty() || text == "0" {
-        return Ok(None);
-    }
-    let (seconds, fraction) = text.split_once('.').unwrap_or((text, ""));
-    let digits: String = fraction
-        .chars()
-        .chain("000000000".chars())
-        .take(9)
-        .collect();
-    if let (Ok(seconds), Ok(nanos)) = (seconds.parse::<i64>(), digits.parse::<u32>()) {
-        let Ok(seconds) = u64::try_from(seconds) else {
-            return Ok(None);
-        };
-        return Ok(Some(SystemTime::UNIX_EPOCH + Duration::new(seconds, nanos)));
-    }
-    match skep_objects::api::encode::parse_time(text) {
-        Some(time) => Ok(Some(time.into())),
-        None => Err(ApiError::invalid(format!(
-            "invalid value for {name:?}: {text:?}"
-        ))),
-    }
-}
-
-/// What the query asks of a log.
-pub fn options(query: &Query) -> Result<LogOptions> {
-    let (stdout, stderr) = (query.flag("stdout"), query.flag("stderr"));
-    if !stdout && !stderr {
-        let text = "Bad parameters: you must choose at least one stream";
-        return Err(ApiError::invalid(text));
-    }
-    Ok(LogOptions {
-        stdout,
-        stderr,
-        since: time_parameter("since", query.get("since"))?,
-        until: time_parameter("until", query.get("until"))?,
-        // As in Docker, a non-numeric or negative value means all.
-        tail: query.number("tail"),
-        follow: query.flag("follow"),
-    })
 }
 
 /// `GET /containers/{id}/logs`.
@@ -141,6 +85,8 @@ pub async fn of_container(call: Call, reference: &str) -> Result<Response> {
 
 #[cfg(test)]
 mod tests {
+    use std::time::{Duration, SystemTime};
+
     use super::*;
 
     #[test]
@@ -163,16 +109,5 @@ mod tests {
             line(true, true),
             "2026-11-23T06:17:02.053000000Z a=1,b=x+y hello\n"
         );
-    }
-
-    #[test]
-    fn times_come_as_seconds_or_dates() {
-        let at = |text: &str| time_parameter("since", text).expect(text);
-        let expect = SystemTime::UNIX_EPOCH + Duration::new(12, 500_000_000);
-        assert_eq!(at("12.5"), Some(expect));
-        assert_eq!(at("12.500000000"), Some(expect));
-        assert_eq!(at("1970-01-01T00:00:12.5Z"), Some(expect));
-        assert_eq!(at("0"), None);
-        assert!(time_parameter("since", "yesterday").is_err());
     }
 }

@@ -11,4 +11,4 @@ mod usage_history;
 pub use container_counts::ContainerCounts;
 pub use facts::{Facts, go_arch};
 pub use secrets::{mask_password, redact};
-pub use usage_history::{Subject, UsageHistory};
+pub use usage_history::{Span, Subject, UsageHistory};

@@ -194,6 +194,7 @@ fn views(manager: &Host) -> Vec<String> {
     ];
     let mut views = lists.map(str::to_owned).to_vec();
     views.extend(["secrets", "configs", "events", "stacks/shop/file"].map(str::to_owned));
+    views.extend(["", "/metrics", "/search"].map(|part| format!("stacks/shop{part}")));
     let service = format!("services/{}", id("/services/web", "ID"));
     views.extend(["", "/logs", "/settings", "/versions"].map(|part| format!("{service}{part}")));
     views.push(format!("nodes/{}", id("/nodes", "ID")));

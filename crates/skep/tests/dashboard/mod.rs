@@ -4,6 +4,7 @@
 mod access;
 mod accessibility;
 mod api_keys;
+mod applications;
 pub mod browser;
 mod files;
 mod forms;
@@ -291,7 +292,7 @@ pub(crate) fn terminal(browser: &Browser, worker: &Host) {
 }
 
 fn drain(browser: &Browser, manager: &Host, worker: &Host) {
-    browser.click("Swarm");
+    browser.click("Overview");
     browser.see("No problems detected.");
     browser.screenshot("swarm");
     browser.click("Nodes");

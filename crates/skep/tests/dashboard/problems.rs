@@ -42,7 +42,7 @@ pub fn services_that_fail(browser: &Browser, site: &Site) {
     browser.click("Save");
     browser.see("Alerts enabled.");
     browser.see("Alerts are sent to");
-    browser.click("Swarm");
+    browser.click("Overview");
 
     // Its load is looked at later.
     create(site, "web", &[], "sleep 1000");
@@ -78,7 +78,7 @@ pub fn services_that_fail(browser: &Browser, site: &Site) {
     browser.screenshot("failure");
     let hungry = ["--limit-memory", "8M", "--restart-condition", "none"];
     create(site, "hungry", &hungry, "exec tail /dev/zero");
-    browser.click("Swarm");
+    browser.click("Overview");
     browser.see("hungry has failed");
     browser.see("was killed: it exceeded its memory limit of 8 MB");
 
@@ -160,10 +160,10 @@ pub fn load(browser: &Browser, site: &Site) {
     browser.see("Last 24 hours");
     eventually("there are lines", || {
         let count = browser.run(
-            "return document.querySelectorAll('.graph .line').length",
+            "return document.querySelectorAll('.graph canvas').length",
             &[],
         );
-        (count == 6).then_some(()).ok_or_else(|| browser.text())
+        (count == 7).then_some(()).ok_or_else(|| browser.text())
     });
     browser.screenshot("load");
 }

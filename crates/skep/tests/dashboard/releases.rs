@@ -52,7 +52,9 @@ pub fn history_and_rollback(browser: &Browser, site: &Site) {
     file["services"]["app"]["command"][2] = json!("echo says-$$WORD; exit 1");
     file["services"]["app"]["healthcheck"] = json!({"test": ["CMD", "false"]});
     browser.click("File");
-    browser.see("its file is not stored");
+    browser.see("This file was deployed from the command line.");
+    let has_file = "return document.querySelector('.code textarea').value.includes('hidden-two')";
+    browser.until("the last deployed file is shown", has_file, "true");
     set(browser, ".code textarea", &file.to_string());
     browser.see("The file is valid.");
     browser.click("Roll back on failure");

@@ -35,7 +35,7 @@ pub fn of_a_job_with_a_hook(browser: &Browser, site: &Site) {
     browser.click("History");
     browser.see("Outages and elections");
     browser.click("Close");
-    browser.click("Swarm");
+    browser.click("Overview");
 }
 
 pub fn of_an_upgrade(browser: &Browser, site: &Site) {

@@ -271,7 +271,7 @@ fn an_api_key(browser: &Browser, manager: &Host) {
         !is_done && text.contains("ci has the operator role"),
         "{text}"
     );
-    browser.click("Swarm");
+    browser.click("Overview");
     browser.click("Users");
     browser.see("ci scaled web from 4 to 3");
     browser.see("ci was denied: swarm upgrade");

@@ -1,11 +1,15 @@
 //! What operators look at: metrics and their page, the doctor, a dump.
 
 mod alerts;
+pub mod app;
+mod canary;
 mod doctor;
 mod dump;
+mod kept_logs;
 mod logs;
 mod metrics;
 mod problems;
+mod thresholds;
 
 use skep_testkit::Cluster;
 

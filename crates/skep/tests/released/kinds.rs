@@ -14,13 +14,17 @@ use crate::released::{RELEASES, tar};
 const NEWEST_RELEASE: &str = "e76a3f7f";
 /// The kinds that were added since. The next release has to record them.
 const UNRELEASED: &[&str] = &[
+    "skep.canary",
     "skep.encryption",
     "skep.kept-backups",
+    "skep.log-purge",
+    "skep.maintenance",
     "skep.node-replacement",
     "skep.notice",
     "skep.pending-lookup",
     "skep.stack",
     "skep.stack-source",
+    "skep.stack-timeline",
     "skep.takeover",
 ];
 

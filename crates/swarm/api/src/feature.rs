@@ -79,6 +79,11 @@ impl Setup {
         self.state.insert(Arc::new(state));
     }
 
+    /// The state that a feature has added.
+    pub fn state<T: Send + Sync + 'static>(&self) -> Option<Arc<T>> {
+        self.state.get().cloned()
+    }
+
     pub fn finish(self, engine: Engine, swarm: SwarmNode) -> Daemon {
         Daemon {
             engine,

@@ -5,6 +5,7 @@ mod control;
 mod daemon;
 pub mod error;
 mod feature;
+pub mod log_options;
 pub mod lookup;
 mod operation;
 pub mod query;

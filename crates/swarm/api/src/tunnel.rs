@@ -2,6 +2,7 @@
 
 use http::{StatusCode, header};
 use http_body_util::{BodyExt as _, Limited};
+use hyper::body::Incoming;
 use hyper_util::rt::TokioIo;
 use skep_node::{SwarmError, SwarmNode};
 use skep_objects::skep_v1::TunnelPart;
@@ -75,25 +76,29 @@ pub async fn open(dialer: &LocalDialer, node: &str) -> Result<DuplexStream> {
     Ok(ours)
 }
 
-/// Sends a request without a body to a node's API, and reads its JSON answer. The caller sets the deadline.
+/// Sends a request without a body to a node's API. The caller sets the deadline.
+pub async fn send(
+    swarm: &SwarmNode,
+    node: &str,
+    request: http::request::Builder,
+) -> Result<http::Response<Incoming>> {
+    let lost = |error: hyper::Error| ApiError::unavailable(error.to_string());
+    let io = open(&swarm.local_dialer()?, node).await?;
+    let handshake = hyper::client::conn::http1::handshake(TokioIo::new(io));
+    let (mut sender, connection) = handshake.await.map_err(lost)?;
+    skep_async::spawn(connection);
+    let request = request.header(header::HOST, "node").body(String::new());
+    let request = request.map_err(|error| ApiError::invalid(error.to_string()))?;
+    sender.send_request(request).await.map_err(lost)
+}
+
+/// The same, and reads its JSON answer.
 pub async fn ask(
     swarm: &SwarmNode,
     node: &str,
     request: http::request::Builder,
 ) -> Result<(StatusCode, serde_json::Value), String> {
-    let dialer = swarm.local_dialer().map_err(|it| it.to_string())?;
-    let io = open(&dialer, node).await.map_err(|it| it.message)?;
-    let handshake = hyper::client::conn::http1::handshake(TokioIo::new(io));
-    let (mut sender, connection) = handshake.await.map_err(|it| it.to_string())?;
-    skep_async::spawn(connection);
-    let request = request
-        .header(header::HOST, "node")
-        .body(String::new())
-        .map_err(|it| it.to_string())?;
-    let answer = sender
-        .send_request(request)
-        .await
-        .map_err(|it| it.to_string())?;
+    let answer = send(swarm, node, request).await.map_err(|it| it.message)?;
     let status = answer.status();
     let body = Limited::new(answer.into_body(), MAX_ANSWER_BYTES)
         .collect()

@@ -93,6 +93,7 @@ pub mod support {
     pub use crate::node_change::affects_tasks;
     pub use crate::notices::Notice;
     pub use crate::orchestrator::Hold;
+    pub use crate::orchestrator::canary::{Canary, CanaryState};
     pub use crate::orchestrator::service::{
         Mode, availability, is_dirty, is_down, meets_constraints,
     };

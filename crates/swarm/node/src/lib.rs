@@ -68,6 +68,7 @@ pub use features::Features;
 pub use host::{EngineHost, SwarmHost};
 pub use host_meter::HostMeter;
 pub use local_engine::LocalEngine;
+pub use skep_agent::StartNodeService;
 pub use state::{Settings, StateDir, StateError};
 pub use swarm_node::SwarmNode;
 pub use tls_info::tls_info;

@@ -18,6 +18,18 @@ pub use requests::{
     containers, credentials, dashboard_requests, registry_requests, requests, services, swarms,
 };
 
+pub fn monitoring_values() -> Vec<Vec<u8>> {
+    texts(&[
+        "90%/10m",
+        "500ms/3m",
+        "14d",
+        "5%",
+        "2g",
+        "manual",
+        "(?i)time(d )?out|\\b5\\d\\d$",
+    ])
+}
+
 fn texts(list: &[&str]) -> Vec<Vec<u8>> {
     list.iter().map(|text| text.as_bytes().to_vec()).collect()
 }

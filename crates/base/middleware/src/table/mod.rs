@@ -191,6 +191,12 @@ pub struct Service {
     /// Sticky sessions: clients keep their task by this cookie.
     pub sticky: Option<Sticky>,
     pub check: Option<HealthCheck>,
+    /// Requests are answered with 503 and this text.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub maintenance: Option<String>,
+    /// The services that the tasks belong to. The proxy only reports them with its counters.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub ids: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

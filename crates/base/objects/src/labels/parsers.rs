@@ -204,3 +204,21 @@ pub(super) fn schedule_labels(_: &str, value: &str) -> Checked {
         "swarm-cronjob or off",
     )
 }
+
+pub(super) fn canary(_: &str, value: &str) -> Checked {
+    crate::canary::CanaryMode::parse(value).map(drop)
+}
+
+pub(super) fn log_age(_: &str, value: &str) -> Checked {
+    crate::kept_logs::parse_keep(value).map(drop)
+}
+
+pub(super) fn disk_limit(_: &str, value: &str) -> Checked {
+    crate::kept_logs::DiskLimit::parse(value).map(drop)
+}
+
+pub(super) fn threshold(name: &str, value: &str) -> Checked {
+    let mut metrics = crate::thresholds::Metric::ALL.into_iter();
+    let metric = metrics.find(|metric| metric.label() == name);
+    metric.map_or(Ok(()), |metric| metric.parse(value).map(drop))
+}

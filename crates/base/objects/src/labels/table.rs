@@ -89,6 +89,10 @@ table! {
         PRE_DEPLOY_TIMEOUT_LABEL = "skep.pre-deploy.timeout", [Service], timeout, "", "", "How long it may take, including the pull of the image. The default is `5m`";
         PRE_DEPLOY_ENTRYPOINT_LABEL = "skep.pre-deploy.entrypoint", [Service], boolean, "", "", "`false` runs the command without the entrypoint";
     }
+    "Canaries", "canaries.md" {
+        CANARY_LABEL = "skep.canary", [Service], canary, "", "",
+            "How long an update compares the errors of one new task with those of the old ones, such as `2m`. `manual` waits for `service promote`";
+    }
     "Schedules", "schedules.md" {
         SCHEDULE_LABEL = "skep.schedule", [Service], zoned_schedule, "", "", "When to start the job or restart the service: a cron expression, `@daily` or `every 10m`";
         SCHEDULE_TIMEZONE_LABEL = "skep.schedule.timezone", [Service], time_zone, "", "", "A time zone such as `Europe/Berlin`. The default is UTC";
@@ -153,6 +157,22 @@ table! {
             "Name of the config with the error page";
         HTTP_CONNECTIONS_LABEL = "skep.http.connections", [Swarm], count, "http-connections", "",
             "Limit of connections from one client to one node";
+    }
+    "Kept logs", "logs.md#what-is-kept" {
+        LOGS_KEEP_LABEL = "skep.logs.keep", [Service, Swarm], log_age, "logs-keep", "",
+            "How long nodes keep the logs of tasks, such as `30d`, or `off`. The swarm's, which the flag sets, is the default for all services, and otherwise `14d`";
+        LOGS_MAX_DISK_LABEL = "skep.logs.max-disk", [Swarm], disk_limit, "logs-max-disk", "",
+            "How much of each node's disk they may use, such as `2g`. The default is `5%`";
+    }
+    "Thresholds", "monitoring.md#thresholds" {
+        ALERT_CPU_LABEL = "skep.alert.cpu", [Service], threshold, "", "",
+            "A limit and a period, such as `90%/10m`, in per cent of a task's limit, or else of one CPU";
+        ALERT_MEMORY_LABEL = "skep.alert.memory", [Service], threshold, "", "",
+            "The same in per cent of a task's limit, or else of its node's memory";
+        ALERT_ERRORS_LABEL = "skep.alert.errors", [Service], threshold, "", "",
+            "The share of responses with 5xx at the reverse proxy. The default is `10%/3m`, and `off` turns it off";
+        ALERT_LATENCY_LABEL = "skep.alert.latency", [Service], threshold, "", "",
+            "The mean time until a response begins, such as `500ms/10m`";
     }
     "Alerts", "monitoring.md" {
         WEBHOOK_LABEL = "skep.webhook", [Swarm], url, "webhook", "",

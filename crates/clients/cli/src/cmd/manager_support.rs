@@ -8,7 +8,7 @@ use skep_objects::{PRE_DEPLOY_LABEL, SCHEDULE_LABEL, secret_variables};
 
 use super::typed::get;
 use crate::context::Context;
-use crate::error::CliError;
+use crate::error::{CliError, ErrorCause, cause_of};
 
 pub(super) async fn require(context: &Context, feature: &str) -> Result<(), CliError> {
     let filter = filters(&["role=manager".to_owned()])?;
@@ -18,6 +18,16 @@ pub(super) async fn require(context: &Context, feature: &str) -> Result<(), CliE
             "the manager {name} does not support {feature}: upgrade it first"
         ))),
         None => Ok(()),
+    }
+}
+
+/// Rewords the error of a daemon that lacks a route.
+pub(super) fn explain_missing_route(feature: &str) -> impl Fn(CliError) -> CliError {
+    move |error| match cause_of(&error) {
+        ErrorCause::NoRoute => CliError::new(format!(
+            "this manager does not support {feature}: upgrade it first"
+        )),
+        _ => error,
     }
 }
 

@@ -18,7 +18,7 @@ pub(crate) use self::help::{about, flag_rows, program_about, shown_flags, usage}
 pub use self::help::{command_help, group_help, root_help};
 pub use self::matches::Matches;
 pub use self::parse::{parse, parse_root};
-pub use self::values::{parse_bytes, parse_cpus, parse_duration};
+pub use self::values::{parse_bytes, parse_cpus, parse_duration, parse_with_days};
 use crate::context::Context;
 use crate::error::CliError;
 

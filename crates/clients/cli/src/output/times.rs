@@ -6,6 +6,8 @@ use time::{OffsetDateTime, PrimitiveDateTime, UtcOffset};
 
 use skep_objects::go_duration;
 
+use crate::grammar::parse_with_days;
+
 /// A Unix time in the local zone: `2026-11-28 01:22:05 +0000 UTC`.
 pub fn of_unix(seconds: i64) -> String {
     match OffsetDateTime::from_unix_timestamp(seconds) {
@@ -57,12 +59,12 @@ fn local(then: OffsetDateTime) -> String {
 }
 
 /// `--since` and `--until` as the daemon takes them: Unix seconds, with a fraction where the user
-/// gave a time. A duration counts back from now.
+/// gave a time. A duration, also in days, counts back from now.
 pub fn unix_query(name: &str, text: &str) -> Result<String, String> {
     if text.is_empty() {
         return Ok(String::new());
     }
-    if let Ok(nanos) = go_duration::parse(text) {
+    if let Ok(nanos) = parse_with_days(text) {
         let now = OffsetDateTime::now_utc().unix_timestamp_nanos();
         let then = (now - i128::from(nanos)).div_euclid(1_000_000_000);
         return Ok(then.to_string());
@@ -143,6 +145,9 @@ mod tests {
             unix_query("since", "2026-01-02T10:00:00.5Z").unwrap(),
             "1767348000.500000000"
         );
+        let seconds = |text| unix_query("since", text).unwrap().parse::<i64>().unwrap();
+        let (earlier, later) = (seconds("72h"), seconds("3d"));
+        assert!((earlier..earlier + 60).contains(&later));
         assert!(
             unix_query("since", "yesterday")
                 .unwrap_err()

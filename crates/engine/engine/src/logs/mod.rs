@@ -5,6 +5,7 @@
 
 mod follow;
 mod gelf;
+pub mod handover;
 mod options;
 pub(crate) mod plugin;
 mod read;
@@ -15,5 +16,5 @@ mod tag;
 
 pub(crate) use follow::open;
 pub(crate) use options::{DRIVERS, log_path, spec, validate};
-pub(crate) use read::parse;
+pub use read::parse;
 pub(crate) use size::total_bytes;

@@ -235,6 +235,9 @@ pub struct LogFile {
     /// Added to every entry as `attrs` (`--log-opt labels=…,env=…,tag=…`).
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub attrs: BTreeMap<String, String>,
+    /// The oldest file becomes `overflow.0`, `overflow.1`, … instead of being deleted. The daemon collects these.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub overflow: Option<PathBuf>,
 }
 
 fn one_file() -> u32 {

@@ -54,6 +54,7 @@ impl Bundle {
         let dir = std::env::temp_dir().join(&id);
         make_rootfs(&dir.join("rootfs"));
         let log = LogFile {
+            overflow: None,
             path: dir.join("container.log"),
             max_size_bytes: None,
             max_files: 1,

@@ -7,11 +7,12 @@ use serde_json::{Value, json};
 use skep_api::Role::{Operator, Viewer};
 use skep_api::{
     ApiError, Call, ChangeKind, Daemon, Feature, Finding, Response, Result, Route, ServiceChange,
-    call, lookup,
+    Setup, call, lookup,
 };
 use skep_async_trait::async_trait;
+use skep_objects::canary::CanaryMode;
 use skep_objects::skep_v1::CertificateMessage;
-use skep_objects::swarmkit::{ClusterSpec, SecretSpec, ServiceSpec};
+use skep_objects::swarmkit::{ClusterSpec, SecretSpec, Service, ServiceSpec};
 use skep_objects::{ACME_DNS_LABEL, CERTIFICATE_LABEL, HTTP_LABEL};
 use skep_rpc::skep_v1::certificates_client::CertificatesClient;
 
@@ -20,6 +21,7 @@ use crate::derived::domains_in_use;
 use crate::leaf::check_certificate;
 use crate::older_managers::{check_protections, ignored_protections};
 use crate::report::{ServiceNames, routes};
+use crate::{canary, routing_commands};
 
 /// An import stores each certificate by itself.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(120);
@@ -34,6 +36,24 @@ const ROUTES: &[Route] = &[
     Route::unaudited("GET services/*/names", Viewer, |call, id| {
         Box::pin(names(call, id))
     }),
+    Route::audited(
+        "POST services/*/maintenance",
+        Operator,
+        |it| format!("began the maintenance of the service {}", it.name),
+        |call, id| Box::pin(routing_commands::begin_maintenance(call, id)),
+    ),
+    Route::audited(
+        "DELETE services/*/maintenance",
+        Operator,
+        |it| format!("ended the maintenance of the service {}", it.name),
+        |call, id| Box::pin(routing_commands::set_maintenance(call, id, "")),
+    ),
+    Route::audited(
+        "POST services/*/promote",
+        Operator,
+        |it| format!("promoted the canary of the service {}", it.name),
+        |call, id| Box::pin(routing_commands::promote(call, id)),
+    ),
     Route::unaudited("GET certificates", Viewer, |call, _| {
         Box::pin(execute(call, Command::List))
     }),
@@ -75,6 +95,10 @@ impl Feature for ProxyFeature {
         ROUTES
     }
 
+    fn register(&self, setup: &mut Setup) {
+        setup.add_leader(canary::Canaries(setup.program.clone()));
+    }
+
     /// Refuses a new DNS provider whose secret is invalid. One that is missing may still be created.
     fn admit_swarm(
         &self,
@@ -87,13 +111,20 @@ impl Feature for ProxyFeature {
         error.map_or(Ok(()), |it| Err(ApiError::invalid(it)))
     }
 
-    /// Refuses a protection that another manager would not apply, and warns of domains that other services keep.
+    /// Refuses a canary that cannot work and a protection that another manager would not apply, and warns of domains that other services keep.
     async fn admit_service(&self, call: &Call, change: &mut ServiceChange) -> Result<()> {
         let current = change.current.as_ref();
         let restored = current.filter(|_| change.kind == ChangeKind::Rollback);
         let spec = restored
             .and_then(|it| it.previous_spec.as_ref())
             .unwrap_or(&change.spec);
+        if restored.is_none() && CanaryMode::of(spec).is_some() {
+            let service = Service {
+                spec: Some(spec.clone()),
+                ..current.cloned().unwrap_or_default()
+            };
+            canary::check(&call.api.swarm.view()?, &service).map_err(ApiError::invalid)?;
+        }
         if let Some((name, domains)) = domains_of(spec) {
             let view = call.api.swarm.view()?;
             let current = current.and_then(|it| it.spec.as_ref());
@@ -164,12 +195,22 @@ async fn names(call: Call, id: &str) -> Result<Response> {
     call::ok(&ServiceNames::of(&call.api.swarm.view()?, &found.id))
 }
 
-/// The counters of this node's proxy. There are none where it does not run.
+/// The counters of this node's proxy. There are none where it does not run. Those of one `service` include its tasks.
 async fn traffic(call: Call) -> Result<Response> {
     let socket = call.api.engine.config().exec_root.join(skep_proxy::SOCKET);
     let ask = move || skep_proxy::Control::connect(&socket)?.send(&skep_proxy::Command::Traffic);
     match skep_async::spawn_blocking(ask).await {
-        Ok(Ok(skep_proxy::Reply::Traffic(traffic))) => call::ok(&traffic),
+        Ok(Ok(skep_proxy::Reply::Traffic(mut backends))) => {
+            match call.query.given("service") {
+                Some(id) => {
+                    backends.retain(|_, traffic| traffic.service_ids.iter().any(|own| own == id))
+                }
+                None => backends
+                    .values_mut()
+                    .for_each(|traffic| traffic.tasks.clear()),
+            }
+            call::ok(&backends)
+        }
         Ok(Err(skep_proxy::ControlError::Connect(..))) => call::ok(&json!({})),
         _ => Err(ApiError::unavailable("the reverse proxy does not answer")),
     }

@@ -12,12 +12,15 @@
 //! - `inventory`: which certificate is served; `private_ca`: the swarm's own CA; `renewal_info`: ARI.
 //! - `commands`, `listing`, `import`: `skep certificate`.
 //! - `server`: streams the state to the nodes; `closed_ports`: ports that they cannot open.
+//! - `canary`: judges updates by their traffic; `maintenance`: services that answer with a text; `routing_commands`: the
+//!   commands of both.
 
 mod acme;
 mod api;
 mod attempts;
 mod budget;
 mod ca;
+mod canary;
 mod certify;
 mod challenge;
 mod closed_ports;
@@ -32,6 +35,7 @@ mod inputs;
 mod inventory;
 mod leaf;
 mod listing;
+mod maintenance;
 mod older_managers;
 mod order_error;
 mod private_ca;
@@ -40,6 +44,7 @@ mod removed_traefik;
 mod renewal_info;
 mod report;
 mod routing;
+mod routing_commands;
 mod secrets;
 mod server;
 mod service;

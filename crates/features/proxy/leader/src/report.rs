@@ -6,6 +6,7 @@ use serde::Serialize;
 use skep_store::{StoreObject as _, View};
 
 use crate::inventory::Inventory;
+use crate::maintenance::Maintenance;
 use crate::{inputs, listing, routing, stored};
 
 /// The names of one service. Its fields are written as the Engine API writes them.
@@ -15,6 +16,9 @@ pub struct ServiceNames {
     pub places: Vec<ServiceAddress>,
     /// Labels that are not understood, and certificates that are missing, with the next try.
     pub trouble: String,
+    /// The text with which the addresses answer, or empty.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub maintenance: String,
 }
 
 /// An address by which clients reach a service.
@@ -56,6 +60,7 @@ impl ServiceNames {
         Self {
             places: addresses.into_iter().map(place).collect(),
             trouble: problems(view).remove(service).unwrap_or_default(),
+            maintenance: Maintenance::texts(view).remove(service).unwrap_or_default(),
         }
     }
 }

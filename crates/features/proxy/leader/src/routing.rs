@@ -19,6 +19,7 @@ use crate::closed_ports::{self, ClosedPorts};
 use crate::containers::NodeContainers;
 use crate::inputs::{self, Sites};
 use crate::inventory::Inventory;
+use crate::maintenance::{self, Maintenance};
 use crate::server::FrontStates;
 use crate::unreadable::Unreadable;
 use crate::{attempts, derived, stored, wanted};
@@ -39,6 +40,8 @@ pub(super) struct RouteState {
     /// Instead of `sites`, for the nodes whose containers have routes.
     pub node_sites: BTreeMap<String, Arc<FrontSites>>,
     pub taken_ports: BTreeSet<u16>,
+    /// The texts of the services under maintenance, by their ids.
+    pub maintenance: BTreeMap<String, String>,
     pub resolvers: BTreeMap<Vec<String>, AcmeAccount>,
     owners: BTreeMap<String, String>,
     auth_ports: BTreeMap<String, BTreeSet<u16>>,
@@ -166,6 +169,7 @@ fn concerns(event: &Event, portless: &BTreeSet<String>, has_forward_auth: bool) 
                     .or(stored::StoredCertificate::name_in(event))
                     .or(ClosedPorts::name_in(event))
                     .or(NodeContainers::name_in(event))
+                    .or(Maintenance::name_in(event))
                     .is_some(),
             }
         }
@@ -176,6 +180,8 @@ fn concerns(event: &Event, portless: &BTreeSet<String>, has_forward_auth: bool) 
 /// What all services' labels ask for.
 pub(super) fn read(view: &View) -> RouteState {
     let mut all = inputs::sites(view);
+    let maintenance = Maintenance::texts(view);
+    maintenance::apply(&maintenance, &mut all.swarm);
     let (sites, services) = (&mut all.swarm, &all.services);
     let mut portless = BTreeSet::new();
     for (name, backend) in &sites.backends {
@@ -219,6 +225,7 @@ pub(super) fn read(view: &View) -> RouteState {
         has_forward_auth: all.has_forward_auth,
         problems: BTreeMap::new(),
         portless,
+        maintenance,
     };
     state.problems = problems(view, &all, &state);
     state

@@ -8,6 +8,7 @@ use skep_objects::problems::{Problem, Subject};
 use skep_objects::swarmkit::{Service, Task};
 use skep_rpc::skep_v1::certificates_server::CertificatesServer;
 use skep_rpc::skep_v1::front_server::FrontServer as FrontGrpc;
+use skep_rpc::skep_v1::routing_server::RoutingServer as RoutingGrpc;
 use skep_store::records::{Record as _, UnreadableRecord};
 use skep_store::{Store, StoreObject as _, Tx, TxError, View};
 use skep_supervisor::{ServiceError, StatusHandle};
@@ -20,8 +21,10 @@ use crate::closed_ports::ClosedPorts;
 use crate::commands::CertificateServer;
 use crate::containers::NodeContainers;
 use crate::derived::DomainOwner;
+use crate::maintenance::{self, Maintenance};
 use crate::private_ca::PrivateCa;
 use crate::removed_traefik::RemovedTraefik;
+use crate::routing_commands::RoutingServer;
 use crate::server::{FrontServer, FrontStates};
 use crate::stored::StoredCertificate;
 use crate::web::HttpProxy;
@@ -49,6 +52,7 @@ impl LeaderService for ProxyLeader {
             CertificatesServer::new(CertificateServer(self.0.clone()))
                 .max_decoding_message_size(32 << 20),
         );
+        routes.add_service(RoutingGrpc::new(RoutingServer(self.0.clone())));
         routes.add_service(FrontGrpc::new(FrontServer::new(
             self.0.clone(),
             sessions.clone(),
@@ -72,6 +76,11 @@ impl LeaderService for ProxyLeader {
 
 impl WriteHooks for ProxyLeader {
     fn on_service_removal(&self, tx: &mut Tx, service: &Service) -> Result<(), TxError> {
+        // A record that cannot be decoded stays for the doctor.
+        let maintenance = Maintenance::name_of(&service.id);
+        if Maintenance::get(tx, &maintenance).is_ok() {
+            Maintenance::remove_named(tx, &maintenance)?;
+        }
         inputs::keep_traefik_settings(tx, service)
     }
 
@@ -122,6 +131,7 @@ impl Diagnostics for ProxyLeader {
             .chain(expiry::problems(view))
             .chain(secrets::problems(view))
             .chain(crate::ca::problem(view))
+            .chain(maintenance::reminders(view))
             .collect()
     }
 
@@ -137,6 +147,7 @@ impl Diagnostics for ProxyLeader {
             DomainOwner::unreadable(view),
             NodeContainers::unreadable(view),
             PrivateCa::unreadable(view),
+            Maintenance::unreadable(view),
             inputs::unreadable_settings(view),
         ]
         .concat()

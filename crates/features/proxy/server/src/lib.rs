@@ -54,5 +54,5 @@ mod worker;
 mod tests;
 
 pub use control::{Command, Control, ControlError, Reply, SOCKET};
-pub use metrics::Traffic;
+pub use metrics::{TaskTraffic, Traffic};
 pub use process::run;

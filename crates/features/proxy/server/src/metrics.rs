@@ -1,6 +1,8 @@
-//! Per-service request metrics, for Prometheus.
+//! Request counters of services and tasks, for Prometheus, graphs and canaries.
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -14,18 +16,75 @@ pub(crate) struct Metrics {
     /// Those within each limit, but not the one before.
     durations: [AtomicU64; BUCKETS_MS.len()],
     duration_us: AtomicU64,
+    /// Until the head of the response. Unlike the duration, it does not grow with downloads and event streams.
+    wait_us: AtomicU64,
     sent_bytes: AtomicU64,
     open: AtomicU64,
 }
 
-/// A service's counters since the process started.
-#[derive(Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+/// The requests that were sent to one task. A retry counts again.
+#[derive(Debug, Default)]
+pub(crate) struct TaskCounters {
+    successes: AtomicU64,
+    errors: AtomicU64,
+}
+
+/// One request to a task. It counts as an error unless it is told otherwise, also if the client stops waiting.
+#[derive(Debug)]
+pub(crate) struct Attempt<'a> {
+    counters: &'a TaskCounters,
+    pub has_succeeded: bool,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "PascalCase")]
+pub struct TaskTraffic {
+    pub requests: u64,
+    /// Responses with 5xx, and requests without a response.
+    pub errors: u64,
+}
+
+/// A service's counters since the process started.
+#[derive(Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
 pub struct Traffic {
     pub requests: u64,
     pub client_errors: u64,
     pub server_errors: u64,
     pub sent_bytes: u64,
+    /// The sum of the times until the heads of the responses.
+    pub wait_microseconds: u64,
+    #[serde(rename = "ServiceIDs")]
+    pub service_ids: Vec<String>,
+    /// Of the tasks in rotation, since each was added.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub tasks: BTreeMap<SocketAddr, TaskTraffic>,
+}
+
+impl TaskCounters {
+    pub fn attempt(&self) -> Attempt<'_> {
+        Attempt {
+            counters: self,
+            has_succeeded: false,
+        }
+    }
+
+    pub fn traffic(&self) -> TaskTraffic {
+        let errors = self.errors.load(Ordering::Relaxed);
+        let requests = errors + self.successes.load(Ordering::Relaxed);
+        TaskTraffic { requests, errors }
+    }
+}
+
+impl Drop for Attempt<'_> {
+    fn drop(&mut self) {
+        let counter = if self.has_succeeded {
+            &self.counters.successes
+        } else {
+            &self.counters.errors
+        };
+        counter.fetch_add(1, Ordering::Relaxed);
+    }
 }
 
 impl Metrics {
@@ -39,7 +98,14 @@ impl Metrics {
             client_errors: by_class[3],
             server_errors: by_class[4],
             sent_bytes: self.sent_bytes.load(Ordering::Relaxed),
+            wait_microseconds: self.wait_us.load(Ordering::Relaxed),
+            ..Traffic::default()
         }
+    }
+
+    pub fn add_wait(&self, wait: Duration) {
+        let micros = u64::try_from(wait.as_micros()).unwrap_or(u64::MAX);
+        self.wait_us.fetch_add(micros, Ordering::Relaxed);
     }
 
     pub fn begin(&self) {

@@ -127,11 +127,16 @@ impl Proxy {
             let address = task.upstream.address;
             address_to(&mut request, &task.upstream, service.spec.hides_host);
             let checks = if copy.is_some() { 1 } else { LOSS_CHECKS };
+            let mut attempt = task.in_use.attempt();
             let sent = tokio::select! {
                 biased;
                 sent = self.pool.send(task.upstream.clone(), request) => sent,
                 error = task_lost(service, address, checks) => Err(error),
             };
+            attempt.has_succeeded = sent
+                .as_ref()
+                .is_ok_and(|(response, _)| !response.status().is_server_error());
+            drop(attempt);
             let error = match sent {
                 Ok((response, connection)) => {
                     failing.remove(&address);

@@ -14,7 +14,7 @@ use time::OffsetDateTime;
 use time::format_description::BorrowedFormatItem;
 use time::macros::format_description;
 
-use crate::metrics::Metrics;
+use crate::metrics::{Metrics, TaskCounters};
 
 /// Lines queued for the disk. More are dropped, so that a full disk does not block requests.
 const MAX_QUEUED_LINES: usize = 10_000;
@@ -28,7 +28,7 @@ pub(crate) struct Record {
     /// Held until the response has ended.
     pub permits: Vec<Permit>,
     /// Delays the stop signal of the task.
-    pub task_in_use: Option<Arc<()>>,
+    pub task_in_use: Option<Arc<TaskCounters>>,
     started: Instant,
     line: Option<(Line, Log)>,
 }
@@ -61,6 +61,14 @@ impl Record {
             task_in_use: None,
             started: Instant::now(),
             line: None,
+        }
+    }
+
+    /// The head of the response is ready.
+    pub fn set_status(&mut self, status: u16) {
+        self.status = status;
+        if let Some(metrics) = &self.metrics {
+            metrics.add_wait(self.started.elapsed());
         }
     }
 

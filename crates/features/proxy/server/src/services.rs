@@ -14,7 +14,7 @@ use tokio::sync::Notify;
 
 use crate::health::Health;
 use crate::last_tasks::LastTasks;
-use crate::metrics::Metrics;
+use crate::metrics::{Metrics, TaskCounters};
 use crate::pool::Upstream;
 
 /// How long a failed task gets no requests, if another task is available.
@@ -33,7 +33,7 @@ pub(crate) struct Service {
     pub metrics: Arc<Metrics>,
     tasks: ArcSwap<Vec<Task>>,
     /// [`Task::in_use`] of the current tasks, and of former ones with open requests.
-    in_use: Mutex<HashMap<SocketAddr, Weak<()>>>,
+    in_use: Mutex<HashMap<SocketAddr, Weak<TaskCounters>>>,
     last_tasks: Mutex<LastTasks>,
     turn: AtomicUsize,
     task_added_at: Mutex<Option<Instant>>,
@@ -56,13 +56,13 @@ pub(crate) enum Wait {
     Retired,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub(crate) struct Task {
     pub upstream: Upstream,
     /// Its value in the sticky cookie, which must not reveal the internal address.
     pub mark: String,
     /// Each open request holds a clone.
-    pub in_use: Arc<()>,
+    pub in_use: Arc<TaskCounters>,
 }
 
 impl Service {

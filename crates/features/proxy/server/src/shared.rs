@@ -260,10 +260,21 @@ impl Shared {
     }
 
     pub fn traffic(&self) -> BTreeMap<String, Traffic> {
-        self.metrics
-            .lock()
-            .iter()
-            .map(|(name, it)| (name.clone(), it.traffic()))
+        let of_service = |service: &Service| {
+            let tasks = service.tasks();
+            let tasks = tasks
+                .iter()
+                .map(|task| (task.upstream.address, task.in_use.traffic()));
+            Traffic {
+                service_ids: service.spec.ids.clone(),
+                tasks: tasks.collect(),
+                ..service.metrics.traffic()
+            }
+        };
+        let serving = self.serving();
+        let services = serving.services.iter();
+        services
+            .map(|(name, service)| (name.clone(), of_service(service)))
             .collect()
     }
 

@@ -2,9 +2,11 @@
 
 use skep_manager::LeaderServices;
 use skep_manager::support::{
-    ControlError, Hold, PendingLookup, keep_grown_sizes, remove_service, with_features,
+    Canary, CanaryState, ControlError, Hold, PendingLookup, keep_grown_sizes, remove_service,
+    with_features,
 };
 use skep_objects::AUTOSCALE_MAX_LABEL;
+use skep_objects::canary::CanaryMode;
 use skep_objects::swarmkit::update_status::UpdateState;
 use skep_objects::swarmkit::{
     CreateServiceRequest, RemoveServiceRequest, Service, ServiceSpec, TaskState,
@@ -58,6 +60,18 @@ impl Applier<'_> {
         };
         data::resume(self.tx, self.progress, &id)?;
         self.features.pre_deploy()?.finish(self.tx, &id)
+    }
+
+    /// The orchestrator takes the rollback of a release for an ordinary update.
+    pub fn skip_canary(&mut self, name: &str) -> Result<()> {
+        let service = self.tx.service_by_name(name).cloned();
+        if let Some(service) =
+            service.filter(|service| service.spec.as_ref().and_then(CanaryMode::of).is_some())
+        {
+            let skipped = CanaryState::Passed("skipped in a rollback".to_owned());
+            Canary::set(self.tx, &service, skipped)?;
+        }
+        Ok(())
     }
 
     pub fn remove(&mut self, name: &str) -> Result<()> {

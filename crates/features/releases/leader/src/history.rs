@@ -11,6 +11,7 @@ use skep_store::{StoreObject as _, Tx, TxError, View};
 use crate::health::Health;
 use crate::records::{Entry, Progress, Result, Specs};
 use crate::specs::{self, normalized, services_of};
+use crate::timeline::Timeline;
 use crate::{data, objects, stacks};
 
 const KEPT_RELEASES: usize = 10;
@@ -37,6 +38,7 @@ pub fn add(tx: &mut Tx, progress: &mut Progress, all: &Specs) -> Result<()> {
         if let Some(oldest) =
             candidates.min_by_key(|it| (!it.release.changed.is_empty(), it.release.number))
         {
+            Timeline::add(tx, oldest)?;
             remove(tx, oldest)?;
         }
     }

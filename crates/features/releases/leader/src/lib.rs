@@ -26,6 +26,7 @@ mod stacks;
 mod start;
 mod submit;
 mod survey;
+mod timeline;
 mod timeouts;
 mod volume_jobs;
 

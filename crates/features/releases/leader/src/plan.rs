@@ -33,6 +33,7 @@ pub fn steps(view: &View, all: &Specs, services: Vec<(String, Stage)>) -> Result
             tasks_up: 0,
             spec_version: 0,
             is_rollback: false,
+            awaits_canary: false,
         }
     });
     let mut steps = Vec::from_iter(steps);

@@ -98,6 +98,9 @@ pub struct Step {
     pub spec_version: u64,
     #[serde(default)]
     pub is_rollback: bool,
+    /// Its canary runs and is not judged yet. The release's own time limit does not apply meanwhile.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_canary: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

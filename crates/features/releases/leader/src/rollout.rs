@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use skep_manager::LeaderServices;
-use skep_manager::support::HookStatus;
-use skep_manager::support::Moment;
+use skep_manager::support::{Canary, CanaryState, HookStatus, Moment};
+use skep_objects::jobs::UpdateKind;
 use skep_objects::release::{Condition, State};
 use skep_objects::swarmkit::Task;
 use skep_objects::swarmkit::update_status::UpdateState;
 use skep_store::records::NamedRecord as _;
-use skep_store::{Tx, View};
+use skep_store::{Tx, TxError, View};
 
 use crate::apply::{Applier, is_paused, is_rolled_back};
 use crate::data::{self, DataStep};
@@ -178,6 +178,11 @@ impl Rollout<'_> {
         }
         let version = service.spec_version.unwrap_or_default().index;
         let status = service.update_status.clone().unwrap_or_default();
+        if status.kind() == UpdateKind::CanaryFailed
+            && (version != step.spec_version || is_paused(service))
+        {
+            return fail(&status.message, None);
+        }
         if version != step.spec_version && is_rolled_back(service) {
             let undone = view.tasks_by_service(&service.id).filter(|it| {
                 it.spec_version
@@ -208,6 +213,13 @@ impl Rollout<'_> {
                 culprit,
             ))));
         }
+        if status.kind() == UpdateKind::Canary {
+            self.progress
+                .log(format!("Service {name}, {}", status.message));
+        }
+        let canary = Canary::of(view, service).map_err(TxError::from)?;
+        step.awaits_canary =
+            canary.is_some_and(|canary| matches!(canary.state, CanaryState::Running(_)));
         step.tasks_up = step.tasks_up.max(health.up);
         let is_ready = match step.goes_first {
             true => health.accepts_clients(now),
@@ -292,6 +304,9 @@ impl Rollout<'_> {
                 Stage::NeedsHook => applier.start_hook(spec).map(|()| Stage::HookRuns)?,
                 _ => applier.apply(spec).map(|()| Stage::Applied)?,
             };
+            if step.is_rollback {
+                applier.skip_canary(&step.service)?;
+            }
             let version = applier
                 .tx
                 .service_by_name(&step.service)

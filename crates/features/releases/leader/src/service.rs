@@ -18,6 +18,7 @@ use tonic::service::RoutesBuilder;
 use crate::event_loop::{self, TaskOutput};
 use crate::records::{Progress, Source, Specs};
 use crate::server::Server;
+use crate::timeline::Timeline;
 use crate::volume_jobs::VolumeJobs;
 use crate::{history, specs, stacks};
 
@@ -126,7 +127,12 @@ impl Diagnostics for Releases {
     }
 
     fn unreadable_records(&self, view: &View) -> Vec<UnreadableRecord> {
-        let of_stacks = [StackRecord::unreadable(view), Source::unreadable(view)].concat();
+        let of_stacks = [
+            StackRecord::unreadable(view),
+            Source::unreadable(view),
+            Timeline::unreadable(view),
+        ]
+        .concat();
         [
             Progress::unreadable(view),
             Specs::unreadable(view),

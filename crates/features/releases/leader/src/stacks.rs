@@ -13,6 +13,7 @@ use skep_store::{Tx, TxError, View};
 
 use crate::records::{Result, Source};
 use crate::specs::services_of;
+use crate::timeline::Timeline;
 
 /// A larger source is not stored, so that it fits into one raft entry with the specs.
 const MAX_SOURCE_BYTES: usize = 256 << 10;
@@ -83,6 +84,7 @@ pub fn set_release(tx: &mut Tx, stack: &str, release: u64) -> std::result::Resul
 /// After `stack rm`, only the place of a stack's files is remembered.
 pub fn note_removal(tx: &mut Tx, stack: &str) -> std::result::Result<(), TxError> {
     Source::remove_named(tx, &Source::name(stack))?;
+    Timeline::remove_named(tx, &Timeline::name(stack))?;
     match StackRecord::of(tx, stack) {
         Ok(Some(record))
             if record

@@ -28,13 +28,14 @@ impl Rollout<'_> {
         let since = self
             .adjusted(self.resumed_at, now)
             .max(self.adjusted(self.progress.progressed_at, now));
+        let has_canary = self.progress.steps.iter().any(|step| step.awaits_canary);
         match self.progress.options.timeout_seconds {
             Some(seconds) => (
                 self.adjusted(self.progress.release.created * 1000, now) + 1000,
                 i64::from(seconds) * 1000,
             ),
-            // Hooks have their own timeouts.
-            None if has_hook || !self.progress.has_begun => (now, BUSY_TIMEOUT_MS),
+            // Hooks and canaries have their own time limits.
+            None if has_hook || has_canary || !self.progress.has_begun => (now, BUSY_TIMEOUT_MS),
             None if is_busy => (since, BUSY_TIMEOUT_MS),
             None => {
                 let pause = self.specs.iter().map(allowed_pause).max();

@@ -8,7 +8,6 @@ mod configs;
 pub mod engines;
 mod feed;
 mod filters;
-mod log_subscription;
 mod logs;
 pub mod networks;
 mod nodes;

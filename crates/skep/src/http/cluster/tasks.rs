@@ -1,5 +1,6 @@
 //! `/tasks/*`.
 
+use skep_monitoring::LoggedTasks;
 use skep_objects::swarmkit as proto;
 
 use super::{ask, filters, logs, lookup};
@@ -10,9 +11,19 @@ use skep_objects::convert::task;
 pub async fn route(call: Call, path: &[&str]) -> Result<Response> {
     match (call.method().as_str(), path) {
         ("GET", ["tasks"]) => list(&call).await,
-        ("GET", ["tasks", id]) => call::ok(&shown(lookup::task(&call.api.manager()?, id).await?)),
-        ("GET", ["tasks", id, "logs"]) => logs::of_task(&call, id).await,
+        ("GET", ["tasks", id]) => call::ok(&shown(find(&call, id).await?)),
+        ("GET", ["tasks", id, "logs"]) => logs::of_task(&call, find(&call, id).await?).await,
         _ => Err(ApiError::no_route()),
+    }
+}
+
+/// Also finds a removed task whose kept lines this manager has sent.
+async fn find(call: &Call, id: &str) -> Result<proto::Task> {
+    match lookup::task(&call.api.manager()?, id).await {
+        Err(error) if error.status == http::StatusCode::NOT_FOUND => {
+            call.api.state::<LoggedTasks>()?.find(id).ok_or(error)
+        }
+        found => found,
     }
 }
 

@@ -13,8 +13,8 @@ use tokio::time::Instant;
 
 use super::call::{self, Call, Response};
 use super::error::{ApiError, Result};
-use super::logs::time_parameter;
 use selection::EventSelection;
+use skep_api::log_options::time_parameter;
 
 pub async fn route(call: Call, path: &[&str]) -> Result<Response> {
     match (call.method().as_str(), path) {

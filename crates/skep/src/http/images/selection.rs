@@ -11,7 +11,7 @@ use time::OffsetDateTime;
 
 use super::summary::created;
 use crate::http::error::{ApiError, Result};
-use crate::http::logs::time_parameter;
+use skep_api::log_options::time_parameter;
 
 /// Images that pass the filters, newest first; with `all` also those that are only steps to others.
 pub fn list(images: &Images, filters: &Filters, all: bool) -> Result<Vec<Image>> {

@@ -12,7 +12,7 @@ use skep_objects::{ENGINE_VERSION, build_time, commit};
 use super::call::{self, Call, Response};
 use super::error::{ApiError, Result};
 use super::version;
-use crate::observe::{Facts, Subject, go_arch};
+use crate::observe::{Facts, Span, Subject, go_arch};
 use crate::settings::ApiVersion;
 
 pub const SERVER: &str = "Docker/29.9.0 (linux)";
@@ -63,17 +63,25 @@ fn ping(call: &Call) -> Result<Response> {
     Ok(response)
 }
 
-/// The last hour of everything, or what was asked for: one thing in an `hour` or a `day`, or what all use `now`.
+/// The last hour of everything, or what was asked for: one thing in an `hour`, a `day` or a `month`, or what all use `now`.
 fn usage_history(call: &Call) -> serde_json::Value {
     let (history, query) = (&call.api.usage_history, &call.query);
+    let services = Vec::from_iter(query.all("service"));
     let subject = match (query.given("container"), query.given("service")) {
         _ if query.flag("now") => return history.newest(),
         (Some(id), _) => Subject::Container(id),
-        (None, Some(id)) => Subject::Service(id),
+        (None, Some(_)) => Subject::Services(&services),
         (None, None) if query.flag("host") => Subject::Host,
         (None, None) => return history.all(),
     };
-    history.of(subject, query.flag("day"))
+    let span = if query.flag("month") {
+        Span::Month
+    } else if query.flag("day") {
+        Span::Day
+    } else {
+        Span::Hour
+    };
+    history.of(subject, span)
 }
 
 /// As `GET /info` answers.

@@ -1,41 +1,54 @@
-//! `GET /system/figures`: what this host, its containers and its services used in the last hour, and in the last
-//! day in coarse steps. The daemon takes a reading every half minute, so that a graph needs no other server.
+//! `GET /system/figures`: what this host, its services and its containers have used. The daemon takes a reading every half
+//! minute, so that a graph needs no other server.
 //!
-//! Each node keeps its own metrics in memory: they survive a leader change, but not a daemon restart.
+//! Those of the host and the services are kept for 30 days, and saved in `<data root>/usage-history.json`.
 
 mod host;
+mod meter;
 mod series;
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::io;
+use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use futures::StreamExt;
 use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use skep_engine::{Engine, ListOptions};
-use skep_node::HostMeter;
-use skep_objects::api::stats::Stats;
+use skep_engine::Engine;
+use skep_files::Durability;
+use skep_monitoring::{READING_PERIOD, RecentTraffic, ServiceReading};
+use skep_supervisor::StatusHandle;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
 
-use self::series::{Counters, Reading, Series, Span};
+use self::meter::{Measurement, Meter, per_second};
+pub use self::series::Span;
+use self::series::{Reading, Series};
 
-/// Time between two readings.
-const READING_PERIOD: Duration = Duration::from_secs(30);
-/// The label of a task's container that names its service.
-const SERVICE_LABEL: &str = "com.docker.swarm.service.id";
-/// Services whose tasks have gone from here are remembered for a day, and no more than so many.
+const FILE: &str = "usage-history.json";
+/// A crash loses the readings of this time at most.
+const SAVE_PERIOD: Duration = Duration::from_secs(10 * 60);
+/// Beyond this number, the services that were here longest ago are forgotten.
 const MAX_SERVICES: usize = 500;
 
-/// The last day. Clones share it.
+/// Clones share it.
 #[derive(Debug, Clone, Default)]
 pub struct UsageHistory(Arc<Mutex<History>>);
 
 #[derive(Debug, Default)]
 struct History {
-    host: Series,
+    saved: Saved,
     containers: BTreeMap<String, Series>,
-    /// The sums of the containers of each service on this host.
+    /// The last readings of the containers and of the services, by their ids.
+    newest: [BTreeMap<String, Reading>; 2],
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+struct Saved {
+    host: Series,
+    /// The sums of each service's containers on this host, and its requests at this host's reverse proxy.
     services: BTreeMap<String, Series>,
 }
 
@@ -44,179 +57,189 @@ struct History {
 pub enum Subject<'a> {
     Host,
     Container(&'a str),
-    Service(&'a str),
+    /// Their sum.
+    Services(&'a [&'a str]),
 }
 
 impl UsageHistory {
     /// The last hour of the host and of all containers.
     pub fn all(&self) -> Value {
         let history = self.0.lock();
-        let containers = history.containers.iter();
-        let containers: BTreeMap<_, _> = containers
-            .map(|(id, series)| (id, series.columns(Span::Hour)))
-            .collect();
-        json!({ "host": history.host.columns(Span::Hour), "containers": containers })
+        let hour = |series: &Series| series.columns(Span::Hour, series);
+        let containers = BTreeMap::from_iter(
+            history
+                .containers
+                .iter()
+                .map(|(id, series)| (id, hour(series))),
+        );
+        json!({ "host": hour(&history.saved.host), "containers": containers })
     }
 
-    /// The last hour or day of one of them; nothing of what is not known.
-    pub fn of(&self, subject: Subject<'_>, is_day: bool) -> Value {
+    /// One span of one of them; nothing of what is not known.
+    pub fn of(&self, subject: Subject<'_>, span: Span) -> Value {
         let history = self.0.lock();
-        let series = match subject {
-            Subject::Host => Some(&history.host),
-            Subject::Container(id) => history.containers.get(id),
-            Subject::Service(id) => history.services.get(id),
+        let host = &history.saved.host;
+        let columns = match subject {
+            Subject::Host => Some(host.columns(span, host)),
+            Subject::Container(id) => history
+                .containers
+                .get(id)
+                .map(|series| series.columns(span, series)),
+            Subject::Services(ids) => {
+                let known =
+                    Vec::from_iter(ids.iter().filter_map(|id| history.saved.services.get(*id)));
+                (!known.is_empty()).then(|| Series::sum(&known).columns(span, host))
+            }
         };
-        let span = if is_day { Span::Day } else { Span::Hour };
-        series.map_or(Value::Null, |series| json!(series.columns(span)))
+        columns.unwrap_or_default()
     }
 
     /// What each container and service used in the last half minute.
     pub fn newest(&self) -> Value {
-        let history = self.0.lock();
-        let newest = |all: &BTreeMap<String, Series>| -> BTreeMap<String, Value> {
-            let readings = all.iter().filter_map(|(id, series)| {
-                let reading = series
-                    .newest()
-                    .filter(|reading| reading.at == history.host.last_at())?;
-                Some((
-                    id.clone(),
-                    json!({ "cpu": reading.cpu, "memory": reading.memory }),
-                ))
-            });
-            readings.collect()
-        };
-        json!({ "containers": newest(&history.containers), "services": newest(&history.services) })
+        let [containers, services] = self.0.lock().newest.each_ref().map(|readings| {
+            let shown = |reading: &Reading| json!({ "cpu": (f64::from(reading.cpu) * 100.0).round() / 100.0, "memory": reading.memory });
+            Value::from_iter(readings.iter().map(|(id, reading)| (id.clone(), shown(reading))))
+        });
+        json!({ "containers": containers, "services": services })
     }
 
-    /// Takes readings until the future is dropped.
-    pub async fn record(self, engine: Engine, data_root: &Path) {
-        let meter = Arc::new(HostMeter::new(data_root));
+    /// Takes readings and publishes those of the services, until `stop` is cancelled.
+    pub async fn record(
+        &self,
+        engine: &Engine,
+        published: &watch::Sender<BTreeMap<String, ServiceReading>>,
+        status: &StatusHandle,
+        stop: &CancellationToken,
+    ) {
+        let path = engine.config().data_root.join(FILE);
+        self.load(path.clone()).await;
+        let mut meter = Meter::new(engine);
         let mut ticks = tokio::time::interval(READING_PERIOD);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        let mut host = Counters::default();
-        loop {
-            ticks.tick().await;
-            let reader = meter.clone();
-            let read =
-                skep_async::spawn_blocking(move || (reader.read(), host::traffic(), host::disks()));
-            let (load, (received, sent), (disk_read, written)) = read.await.unwrap_or_default();
-            let at = millis();
-            // The meter tells a rate, and the series wants a counter.
-            let worked = load.nano_cpus / 1000 * at.saturating_sub(host.at);
-            host = Counters {
-                at,
-                cpu_nanos: host.cpu_nanos.saturating_add(worked),
-                received,
-                sent,
-                read: disk_read,
-                written,
+        let mut saved_at = Instant::now();
+        let mut is_saved = true;
+        let mut _failure = None;
+        while !stop.is_cancelled() {
+            let next = async {
+                ticks.tick().await;
+                meter.measure().await
             };
-            let used = read_containers(&engine).await;
-            self.0.lock().add(host, load.memory_bytes, used);
+            if let Some(measurement) = stop.run_until_cancelled(next).await.flatten() {
+                published.send_replace(service_readings(&measurement));
+                self.0.lock().add(millis(), &measurement);
+                is_saved = false;
+            }
+            if !is_saved && (stop.is_cancelled() || saved_at.elapsed() >= SAVE_PERIOD) {
+                let failed = self.save(path.clone()).await.err();
+                _failure = failed
+                    .map(|error| status.degrade(format!("write {}: {error}", path.display())));
+                (saved_at, is_saved) = (Instant::now(), true);
+            }
         }
     }
-}
 
-/// What a container has used until now.
-struct Used {
-    container: String,
-    service: Option<String>,
-    counters: Counters,
-    memory: u64,
+    async fn load(&self, path: PathBuf) {
+        let read =
+            move || -> io::Result<Saved> { Ok(serde_json::from_slice(&std::fs::read(path)?)?) };
+        match skep_async::spawn_blocking(read).await {
+            Ok(Ok(saved)) => self.0.lock().saved = saved,
+            Ok(Err(error)) if error.kind() != io::ErrorKind::NotFound => {
+                tracing::warn!(%error, "saved graphs cannot be read, and begin again");
+            }
+            _ => {}
+        }
+    }
+
+    async fn save(&self, path: PathBuf) -> io::Result<()> {
+        let saved = self.0.lock().saved.clone();
+        let write = move || {
+            skep_files::replace(
+                &path,
+                &serde_json::to_vec(&saved)?,
+                0o600,
+                Durability::Content,
+            )
+        };
+        skep_async::spawn_blocking(write).await?
+    }
 }
 
 impl History {
-    /// Adds a reading of everything that runs.
-    fn add(&mut self, host: Counters, memory: u64, used: Vec<Used>) {
-        // Nodes read at different times: metrics of several are added up by the half minute.
-        let period = u64::try_from(READING_PERIOD.as_millis()).unwrap_or(1);
-        let at = (host.at + period / 2) / period * period;
-        self.host.add(at, host, memory);
-        let mut sums: BTreeMap<String, Reading> = BTreeMap::new();
-        let mut before = std::mem::take(&mut self.containers);
-        for Used {
-            container,
-            service,
-            counters,
-            memory,
-        } in used
-        {
-            let mut series = before.remove(&container).unwrap_or_default();
-            series.add(at, counters, memory);
-            if let (Some(service), Some(reading)) = (service, series.newest()) {
-                sums.entry(service).or_default().sum_up(reading);
+    fn add(&mut self, now: u64, measurement: &Measurement) {
+        let add_traffic = |reading: &mut Reading, traffic: &RecentTraffic| {
+            reading.requests += per_second(traffic.requests, measurement.seconds);
+            reading.errors += per_second(traffic.errors, measurement.seconds);
+            reading.wait += per_second(traffic.wait_seconds, measurement.seconds);
+        };
+        let mut host = measurement.host;
+        let mut services = BTreeMap::<String, Reading>::new();
+        for (ids, traffic) in &measurement.traffic {
+            add_traffic(&mut host, traffic);
+            ids.iter()
+                .for_each(|id| add_traffic(services.entry(id.clone()).or_default(), traffic));
+        }
+        let mut earlier = std::mem::take(&mut self.containers);
+        for container in &measurement.containers {
+            let mut series = earlier.remove(&container.id).unwrap_or_default();
+            series.add(now, container.reading, &[Span::Hour, Span::Day]);
+            self.containers.insert(container.id.clone(), series);
+            if let Some(service) = &container.service {
+                services
+                    .entry(service.clone())
+                    .or_default()
+                    .add_usage(&container.reading);
             }
-            self.containers.insert(container, series);
         }
-        for (service, reading) in sums {
-            self.services.entry(service).or_default().push(reading);
+        self.saved.add(now, host, &services);
+        let containers = measurement
+            .containers
+            .iter()
+            .map(|container| (container.id.clone(), container.reading));
+        self.newest = [containers.collect(), services];
+    }
+}
+
+impl Saved {
+    fn add(&mut self, now: u64, host: Reading, services: &BTreeMap<String, Reading>) {
+        self.host.add(now, host, &Span::ALL);
+        for (id, reading) in services {
+            self.services
+                .entry(id.clone())
+                .or_default()
+                .add(now, *reading, &Span::ALL);
         }
-        self.services.retain(|_, series| !series.is_over(at));
-        while self.services.len() > MAX_SERVICES {
-            let oldest = self
+        self.services.retain(|_, series| {
+            series.expire(now);
+            series.last_at().is_some()
+        });
+        while self.services.len() > MAX_SERVICES
+            && let Some((oldest, _)) = self
                 .services
                 .iter()
-                .min_by_key(|(_, series)| series.last_at());
-            let Some(oldest) = oldest.map(|(id, _)| id.clone()) else {
-                break;
-            };
-            self.services.remove(&oldest);
+                .min_by_key(|(_, series)| series.last_at())
+        {
+            self.services.remove(&oldest.clone());
         }
     }
 }
 
-async fn read_containers(engine: &Engine) -> Vec<Used> {
-    let running = engine.list(&ListOptions::default()).await;
-    let running = running.unwrap_or_default();
-    let mut used = Vec::with_capacity(running.len());
-    for container in running {
-        let Ok(mut stats) = engine.stats(&container.id, false, true).await else {
-            continue;
-        };
-        if let Some(stats) = stats.next().await {
-            used.push(Used {
-                service: container.labels.get(SERVICE_LABEL).cloned(),
-                container: container.id,
-                counters: counters(&stats),
-                memory: memory(&stats),
-            });
+/// What the leader compares with thresholds.
+fn service_readings(measurement: &Measurement) -> BTreeMap<String, ServiceReading> {
+    let mut readings = BTreeMap::<String, ServiceReading>::new();
+    for (ids, traffic) in &measurement.traffic {
+        ids.iter()
+            .for_each(|id| readings.entry(id.clone()).or_default().traffic += *traffic);
+    }
+    for container in &measurement.containers {
+        if let Some(service) = &container.service {
+            let highest =
+                |known: Option<f64>, value: f32| Some(known.unwrap_or_default().max(value.into()));
+            let reading = readings.entry(service.clone()).or_default();
+            reading.cpu_percent = highest(reading.cpu_percent, container.reading.cpu);
+            reading.memory_bytes = highest(reading.memory_bytes, container.reading.memory);
         }
     }
-    used
-}
-
-fn counters(stats: &Stats) -> Counters {
-    let interfaces = stats.networks.values();
-    let (received, sent) = interfaces.fold((0, 0), |(received, sent), interface| {
-        (received + interface.rx_bytes, sent + interface.tx_bytes)
-    });
-    let entries = stats
-        .blkio_stats
-        .io_service_bytes_recursive
-        .iter()
-        .flatten();
-    let disk = |what: &str| {
-        let entries = entries
-            .clone()
-            .filter(|entry| entry.op.eq_ignore_ascii_case(what));
-        entries.map(|entry| entry.value).sum()
-    };
-    Counters {
-        at: millis(),
-        cpu_nanos: stats.cpu_stats.cpu_usage.total_usage,
-        received,
-        sent,
-        read: disk("read"),
-        written: disk("write"),
-    }
-}
-
-/// Memory usage without the reclaimable page cache.
-fn memory(stats: &Stats) -> u64 {
-    let memory = &stats.memory_stats;
-    let caches = ["inactive_file", "total_inactive_file"];
-    let cache = caches.iter().find_map(|name| memory.stats.get(*name));
-    memory.usage.saturating_sub(cache.copied().unwrap_or(0))
+    readings
 }
 
 fn millis() -> u64 {
@@ -228,51 +251,69 @@ fn millis() -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use super::meter::ContainerReading;
     use super::*;
 
-    fn used(container: &str, service: &str, at: u64, memory: u64) -> Used {
-        Used {
-            container: container.to_owned(),
-            service: Some(service.to_owned()),
-            counters: Counters {
-                at,
-                received: at,
-                ..Counters::default()
+    fn two_tasks_and_traffic() -> Measurement {
+        let task = |id: &str, memory| ContainerReading {
+            id: id.to_owned(),
+            service: Some("web".to_owned()),
+            reading: Reading {
+                memory,
+                ..Reading::default()
             },
-            memory,
+        };
+        let traffic = RecentTraffic {
+            requests: 60.0,
+            errors: 15.0,
+            wait_seconds: 0.0,
+        };
+        Measurement {
+            seconds: 30.0,
+            host: Reading::default(),
+            containers: vec![task("a", 3.0), task("b", 4.0)],
+            traffic: vec![(vec!["web".to_owned()], traffic)],
         }
     }
 
     #[test]
-    fn a_service_uses_what_its_containers_use_and_is_remembered_after_them() {
+    fn a_service_uses_what_its_containers_use_and_is_remembered_for_a_month_after_them() {
         let history = UsageHistory::default();
-        let add = |at: u64, used: Vec<Used>| {
-            let host = Counters {
-                at,
-                ..Counters::default()
-            };
-            history.0.lock().add(host, 9, used);
-        };
-        add(
-            30_000,
-            vec![used("a", "web", 30_000, 1), used("b", "web", 30_000, 2)],
-        );
-        add(
-            60_100,
-            vec![used("a", "web", 60_000, 3), used("b", "web", 60_000, 4)],
-        );
-        let web = || history.of(Subject::Service("web"), false);
-        assert_eq!(
-            (&web()["memory"], &web()["received"]),
-            (&json!([7]), &json!([2000]))
-        );
-        assert_eq!(web()["at"], json!([60_000]));
+        history.0.lock().add(60_100, &two_tasks_and_traffic());
+        let web = |span| history.of(Subject::Services(&["web", "other"]), span);
+        for (column, expected) in [
+            ("at", json!([60_000])),
+            ("memory", json!([7])),
+            ("requests", json!([2.0])),
+            ("errors", json!([0.5])),
+        ] {
+            assert_eq!(web(Span::Hour)[column], expected);
+        }
         assert_eq!(history.newest()["services"]["web"]["memory"], 7.0);
-        add(90_000, Vec::new());
-        assert_eq!(history.of(Subject::Container("a"), false), Value::Null);
-        assert_eq!(web()["at"], json!([60_000]));
+        assert_eq!(
+            service_readings(&two_tasks_and_traffic())["web"].memory_bytes,
+            Some(4.0)
+        );
+        let day = 24 * 3_600_000;
+        history.0.lock().add(29 * day, &Measurement::default());
+        assert_eq!(history.of(Subject::Container("a"), Span::Hour), Value::Null);
         assert_eq!(history.newest()["services"], json!({}));
-        add(60_000 + 25 * 3_600_000, Vec::new());
-        assert_eq!(web(), Value::Null);
+        assert_eq!(web(Span::Month)["memory"], json!([7]));
+        history.0.lock().add(31 * day, &Measurement::default());
+        assert_eq!(web(Span::Month), Value::Null);
+    }
+
+    #[tokio::test]
+    async fn the_host_and_the_services_survive_a_restart() {
+        let dir = tempfile::tempdir().unwrap();
+        let (before, after) = (UsageHistory::default(), UsageHistory::default());
+        before.0.lock().add(60_000, &two_tasks_and_traffic());
+        before.save(dir.path().join(FILE)).await.unwrap();
+        after.load(dir.path().join(FILE)).await;
+        assert_eq!(after.0.lock().saved, before.0.lock().saved);
+        assert_eq!(
+            after.of(Subject::Services(&["web", "other"]), Span::Month)["memory"],
+            json!([7])
+        );
     }
 }

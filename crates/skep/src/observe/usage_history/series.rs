@@ -1,211 +1,237 @@
-//! Readings over time: the last hour, and the last day in steps of a quarter of an hour.
+//! Readings over time: the last hour, day and month, in steps that are the same on all nodes.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
 
-/// Readings of an hour.
-const MAX_READINGS: usize = 120;
-/// Readings that make a step of a day, and steps of a day.
-const READINGS_PER_STEP: usize = 30;
-const MAX_STEPS: usize = 96;
-const DAY_MS: u64 = 24 * 3_600_000;
+const MINUTE_MS: u64 = 60_000;
+const HOUR_MS: u64 = 60 * MINUTE_MS;
+
+/// The names of [`Reading::values`].
+const COLUMNS: [&str; 10] = [
+    "cpu", "memory", "disk", "received", "sent", "read", "written", "requests", "errors", "wait",
+];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Span {
+pub enum Span {
     Hour,
     Day,
+    Month,
 }
 
-/// What was used in half a minute, or on average in a step. Thousands of them are kept, and a graph needs no more digits.
+/// What was used in half a minute. Thousands of them are kept, and a graph needs no more digits.
 #[derive(Debug, Default, Clone, Copy, PartialEq)]
 pub(super) struct Reading {
-    /// Milliseconds since 1970.
-    pub at: u64,
     /// Per cent of one processor.
     pub cpu: f32,
     pub memory: f32,
-    /// Bytes a second, as what follows.
-    received: f32,
-    sent: f32,
-    read: f32,
-    written: f32,
+    /// The bytes in use on the file system of the data root. Only for a host.
+    pub disk: f32,
+    /// Bytes a second.
+    pub received: f32,
+    pub sent: f32,
+    pub read: f32,
+    pub written: f32,
+    /// At this node's reverse proxy, each second: requests, those answered with 5xx, and the seconds until their responses began.
+    pub requests: f32,
+    pub errors: f32,
+    pub wait: f32,
 }
 
-/// Monotonic counters at one point in time.
-#[derive(Debug, Clone, Copy, Default, PartialEq)]
-pub(super) struct Counters {
-    pub at: u64,
-    pub cpu_nanos: u64,
-    pub received: u64,
-    pub sent: u64,
-    pub read: u64,
-    pub written: u64,
-}
+/// The start of a step in milliseconds since 1970, the number of its readings, and their sums. It is stored in this form.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+struct Step(u64, u16, [f32; COLUMNS.len()]);
 
-/// Readings of one thing, the newest last.
-#[derive(Debug, Default)]
-pub(super) struct Series {
-    hour: VecDeque<Reading>,
-    day: VecDeque<Reading>,
-    /// Readings since the last step of the day.
-    since_step: usize,
-    last: Option<Counters>,
-}
+/// The steps of one thing for each [`Span`], the newest last.
+#[derive(Debug, Default, Clone, PartialEq, Serialize, Deserialize)]
+pub(super) struct Series([VecDeque<Step>; 3]);
 
-/// Readings as they are answered, a column for each metric.
-#[derive(Debug, Default, Serialize)]
-pub(super) struct Columns {
-    at: Vec<u64>,
-    cpu: Vec<f32>,
-    memory: Vec<u64>,
-    received: Vec<u64>,
-    sent: Vec<u64>,
-    read: Vec<u64>,
-    written: Vec<u64>,
-}
+impl Span {
+    pub(super) const ALL: [Self; 3] = [Self::Hour, Self::Day, Self::Month];
 
-impl Reading {
-    /// Adds what another one used at the same time.
-    pub fn sum_up(&mut self, other: &Self) {
-        let mut other = *other;
-        self.at = other.at;
-        for (sum, more) in self.values().into_iter().zip(other.values()) {
-            *sum += *more;
+    fn step_ms(self) -> u64 {
+        match self {
+            Self::Hour => MINUTE_MS / 2,
+            Self::Day => 15 * MINUTE_MS,
+            Self::Month => 2 * HOUR_MS,
         }
     }
 
-    fn values(&mut self) -> [&mut f32; 6] {
+    fn length_ms(self) -> u64 {
+        match self {
+            Self::Hour => HOUR_MS,
+            Self::Day => 24 * HOUR_MS,
+            Self::Month => 30 * 24 * HOUR_MS,
+        }
+    }
+}
+
+impl Reading {
+    fn values(self) -> [f32; COLUMNS.len()] {
+        let Self {
+            cpu,
+            memory,
+            disk,
+            received,
+            sent,
+            read,
+            written,
+            requests,
+            errors,
+            wait,
+        } = self;
         [
-            &mut self.cpu,
-            &mut self.memory,
-            &mut self.received,
-            &mut self.sent,
-            &mut self.read,
-            &mut self.written,
+            cpu, memory, disk, received, sent, read, written, requests, errors, wait,
         ]
+    }
+
+    /// Adds what a container used at the same time.
+    pub fn add_usage(&mut self, other: &Self) {
+        self.cpu += other.cpu;
+        self.memory += other.memory;
+        self.received += other.received;
+        self.sent += other.sent;
+        self.read += other.read;
+        self.written += other.written;
     }
 }
 
 impl Series {
-    /// Adds what was used since the counters before. A container that was restarted starts from zero.
-    pub fn add(&mut self, at: u64, now: Counters, memory: u64) {
-        let before = self.last.replace(now);
-        let Some(before) = before.filter(|before| before.at < now.at) else {
-            return;
-        };
-        let millis = now.at - before.at;
-        let rate = |now: u64, before: u64| float(now.saturating_sub(before) * 1000 / millis);
-        self.push(Reading {
-            at,
-            cpu: (rate(now.cpu_nanos, before.cpu_nanos) / 100_000.0).round() / 100.0,
-            memory: float(memory),
-            received: rate(now.received, before.received),
-            sent: rate(now.sent, before.sent),
-            read: rate(now.read, before.read),
-            written: rate(now.written, before.written),
-        });
+    pub fn add(&mut self, at: u64, reading: Reading, spans: &[Span]) {
+        for span in spans {
+            let steps = &mut self.0[*span as usize];
+            let start = at / span.step_ms() * span.step_ms();
+            // If the clock was set back, the steps of its future go.
+            while steps.back().is_some_and(|Step(last, ..)| *last > start) {
+                steps.pop_back();
+            }
+            match steps.back_mut().filter(|Step(last, ..)| *last == start) {
+                Some(Step(_, count, sums)) => {
+                    *count = count.saturating_add(1);
+                    sums.iter_mut()
+                        .zip(reading.values())
+                        .for_each(|(sum, value)| *sum += value);
+                }
+                None => steps.push_back(Step(start, 1, reading.values())),
+            }
+        }
+        self.expire(at);
     }
 
-    pub fn push(&mut self, reading: Reading) {
-        push(&mut self.hour, reading, MAX_READINGS);
-        self.since_step += 1;
-        if self.since_step >= READINGS_PER_STEP {
-            self.since_step = 0;
-            let mut step = Reading::default();
-            let last = self.hour.len().saturating_sub(READINGS_PER_STEP);
-            self.hour
-                .range(last..)
-                .for_each(|reading| step.sum_up(reading));
-            let count = float(u64::try_from(READINGS_PER_STEP).unwrap_or(1));
-            step.values().into_iter().for_each(|value| *value /= count);
-            push(&mut self.day, step, MAX_STEPS);
+    pub fn sum(all: &[&Self]) -> Self {
+        Self(Span::ALL.map(|span| {
+            let mut steps = BTreeMap::<u64, Step>::new();
+            for Step(start, count, values) in all.iter().flat_map(|series| &series.0[span as usize])
+            {
+                let Step(_, most, sums) =
+                    steps
+                        .entry(*start)
+                        .or_insert(Step(*start, 0, Default::default()));
+                *most = (*most).max(*count);
+                sums.iter_mut()
+                    .zip(values)
+                    .for_each(|(sum, value)| *sum += value);
+            }
+            steps.into_values().collect()
+        }))
+    }
+
+    pub fn expire(&mut self, now: u64) {
+        for (steps, span) in self.0.iter_mut().zip(Span::ALL) {
+            while steps
+                .front()
+                .is_some_and(|Step(start, ..)| start + span.length_ms() <= now)
+            {
+                steps.pop_front();
+            }
         }
     }
 
-    pub fn newest(&self) -> Option<&Reading> {
-        self.hour.back()
+    /// When its newest step began. `None` if it has none.
+    pub fn last_at(&self) -> Option<u64> {
+        self.0
+            .iter()
+            .filter_map(|steps| Some(steps.back()?.0))
+            .max()
     }
 
-    /// When the newest reading was taken; 0 before the first.
-    pub fn last_at(&self) -> u64 {
-        self.newest().map_or(0, |reading| reading.at)
-    }
-
-    /// Whether nothing has been used for a day.
-    pub fn is_over(&self, now: u64) -> bool {
-        now.saturating_sub(self.last_at()) > DAY_MS
-    }
-
-    pub fn columns(&self, span: Span) -> Columns {
-        let readings = match span {
-            Span::Hour => &self.hour,
-            Span::Day => &self.day,
+    /// A column of means for each metric. They are taken over the readings of `whole`, so a service counts as zero while it
+    /// has no task here, and the nodes' columns can be added up.
+    pub fn columns(&self, span: Span, whole: &Self) -> Value {
+        let (steps, all) = (&self.0[span as usize], &whole.0[span as usize]);
+        let readings = |Step(start, own, _): &Step| {
+            let found = all.binary_search_by_key(start, |step| step.0);
+            f64::from(found.map_or(*own, |index| all[index].1.max(*own)))
         };
-        let mut columns = Columns::default();
-        for reading in readings {
-            columns.at.push(reading.at);
-            columns.cpu.push(reading.cpu);
-            columns.memory.push(whole(reading.memory));
-            columns.received.push(whole(reading.received));
-            columns.sent.push(whole(reading.sent));
-            columns.read.push(whole(reading.read));
-            columns.written.push(whole(reading.written));
+        let mut columns = Map::new();
+        columns.insert("at".to_owned(), steps.iter().map(|step| step.0).collect());
+        for (index, name) in COLUMNS.into_iter().enumerate() {
+            let means = steps
+                .iter()
+                .map(|step| f64::from(step.2[index]) / readings(step));
+            let shown = means.map(|mean| match name {
+                "cpu" => json!((mean * 100.0).round() / 100.0),
+                "requests" | "errors" | "wait" => json!(mean),
+                _ => json!(whole_bytes(mean)),
+            });
+            columns.insert(name.to_owned(), shown.collect());
         }
-        columns
+        columns.into()
     }
 }
 
-fn push(readings: &mut VecDeque<Reading>, reading: Reading, most: usize) {
-    if readings.len() >= most {
-        readings.pop_front();
-    }
-    readings.push_back(reading);
-}
-
-#[allow(clippy::cast_precision_loss)] // a graph needs no 64 bits
-fn float(number: u64) -> f32 {
-    number as f32
-}
-
-#[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // it was a whole number, and not below zero
-fn whole(number: f32) -> u64 {
-    number as u64
+#[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // It is a mean of whole numbers from zero.
+fn whole_bytes(mean: f64) -> u64 {
+    mean.round() as u64
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    #[test]
-    fn an_hour_and_a_day_are_kept_and_a_restart_does_no_harm() {
-        let mut series = Series::default();
-        let reading = |at: u64, cpu_nanos: u64| Counters {
-            at,
-            cpu_nanos,
-            received: at,
-            written: 2 * at,
-            ..Counters::default()
-        };
-        series.add(1000, reading(1000, 0), 5);
-        assert!(series.newest().is_none());
-        series.add(3000, reading(3000, 1_000_000_000), 6);
-        let first = series.columns(Span::Hour);
-        assert_eq!((first.cpu[0], first.memory[0]), (50.0, 6));
-        assert_eq!(
-            (first.received[0], first.written[0], first.sent[0]),
-            (1000, 2000, 0)
-        );
-        series.add(4000, reading(4000, 0), 7);
-        assert_eq!(series.newest().unwrap().cpu, 0.0);
-        for at in 0..4000 {
-            series.add(5000 + at * 1000, reading(5000 + at * 1000, 0), 7);
+    fn memory(memory: f32) -> Reading {
+        Reading {
+            memory,
+            ..Reading::default()
         }
-        assert_eq!(series.columns(Span::Hour).at.len(), MAX_READINGS);
-        let day = series.columns(Span::Day);
+    }
+
+    #[test]
+    fn forty_days_of_readings_leave_an_hour_a_day_and_a_month() {
+        let mut series = Series::default();
+        for number in 0..40 * 2880 {
+            series.add(number * 30_000, memory(7.0), &Span::ALL);
+        }
+        for (span, steps) in Span::ALL.into_iter().zip([120, 96, 360]) {
+            assert_eq!(
+                series.columns(span, &series)["memory"],
+                json!(vec![7; steps])
+            );
+        }
+    }
+
+    #[test]
+    fn a_service_that_ran_for_half_a_step_counts_half() {
+        let (mut host, mut service) = (Series::default(), Series::default());
+        for number in 0..30 {
+            host.add(number * 30_000, memory(100.0), &Span::ALL);
+            if number >= 15 {
+                service.add(number * 30_000, memory(8.0), &Span::ALL);
+            }
+        }
+        assert_eq!(service.columns(Span::Day, &host)["memory"], json!([4]));
+    }
+
+    #[test]
+    fn steps_stay_in_order_when_the_clock_is_set_back() {
+        let mut series = Series::default();
+        for at in [30_000, 90_000, 120_000, 60_000] {
+            series.add(at, memory(1.0), &Span::ALL);
+        }
         assert_eq!(
-            (day.at.len(), day.memory[3], day.received[3]),
-            (MAX_STEPS, 7, 1000)
+            series.columns(Span::Hour, &series)["at"],
+            json!([30_000, 60_000])
         );
     }
 }

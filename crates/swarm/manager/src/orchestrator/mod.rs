@@ -14,6 +14,7 @@
 //! ([`slot_reconciler`]).
 
 pub mod autoscale;
+pub mod canary;
 pub mod data_moves;
 mod down_nodes;
 mod drain;
@@ -237,6 +238,7 @@ impl Stage for Orchestrator {
                 if let Some(service) = rebalance::RebalanceRequest::name_in(event)
                     .or(crate::named::AuthPorts::service_in(event))
                     .or(Hold::service_in(event))
+                    .or(canary::Canary::service_in(event))
                 {
                     self.mark(service, false);
                 }

@@ -401,6 +401,81 @@ pub mod certificates_server {
         }
     }
 }
+/// The client of `skep.v1.Routing`.
+pub mod routing_client {
+    /// Commands that change where the requests of a service go.
+    /// @callers managers
+    /// @forward always
+    #[derive(Debug, Clone)]
+    pub struct RoutingClient(skep_grpc::Client);
+    impl RoutingClient {
+        pub fn new(transport: impl skep_grpc::Transport) -> Self {
+            Self(skep_grpc::Client::new(transport))
+        }
+        pub fn with_origin(
+            transport: impl skep_grpc::Transport,
+            origin: http::Uri,
+        ) -> Self {
+            Self(skep_grpc::Client::with_origin(transport, origin))
+        }
+        #[must_use]
+        pub fn max_decoding_message_size(self, limit_bytes: usize) -> Self {
+            Self(self.0.max_decoding_message_size(limit_bytes))
+        }
+        /// Returns when the nodes serve the change.
+        pub fn set_maintenance(
+            &mut self,
+            request: impl tonic::IntoRequest<::skep_objects::skep_v1::MaintenanceRequest>,
+        ) -> skep_grpc::Reply<'_, ::skep_objects::skep_v1::RoutingDone> {
+            self.0.unary("/skep.v1.Routing/SetMaintenance", request.into_request())
+        }
+        /// Ends the canary of the service's update.
+        pub fn promote(
+            &mut self,
+            request: impl tonic::IntoRequest<::skep_objects::skep_v1::PromoteRequest>,
+        ) -> skep_grpc::Reply<'_, ::skep_objects::skep_v1::RoutingDone> {
+            self.0.unary("/skep.v1.Routing/Promote", request.into_request())
+        }
+    }
+}
+/// The server of `skep.v1.Routing`.
+pub mod routing_server {
+    /// Commands that change where the requests of a service go.
+    /// @callers managers
+    /// @forward always
+    #[skep_async_trait::async_trait]
+    pub trait Routing: Send + Sync + 'static {
+        /// Returns when the nodes serve the change.
+        async fn set_maintenance(
+            &self,
+            request: tonic::Request<::skep_objects::skep_v1::MaintenanceRequest>,
+        ) -> Result<
+            tonic::Response<::skep_objects::skep_v1::RoutingDone>,
+            tonic::Status,
+        >;
+        /// Ends the canary of the service's update.
+        async fn promote(
+            &self,
+            request: tonic::Request<::skep_objects::skep_v1::PromoteRequest>,
+        ) -> Result<
+            tonic::Response<::skep_objects::skep_v1::RoutingDone>,
+            tonic::Status,
+        >;
+    }
+    pub type RoutingServer<S> = skep_grpc::Server<Methods, S>;
+    #[derive(Debug)]
+    pub struct Methods;
+    impl<S: Routing> skep_grpc::Dispatch<S> for Methods {
+        const NAME: &'static str = "skep.v1.Routing";
+        fn dispatch(call: skep_grpc::Call<S>) -> skep_grpc::HttpReply {
+            match call.path() {
+                "/skep.v1.Routing/SetMaintenance" => call.unary(S::set_maintenance),
+                "/skep.v1.Routing/Promote" => call.unary(S::promote),
+                _ => call.unimplemented(),
+            }
+        }
+    }
+}
 /// The client of `skep.v1.Images`.
 pub mod images_client {
     /// Served by skep managers. Agents treat Unimplemented as "the manager is dockerd".
@@ -753,6 +828,116 @@ pub mod liveness_server {
         fn dispatch(call: skep_grpc::Call<S>) -> skep_grpc::HttpReply {
             match call.path() {
                 "/skep.v1.Liveness/Heartbeats" => call.streaming(S::heartbeats),
+                _ => call.unimplemented(),
+            }
+        }
+    }
+}
+/// The client of `skep.v1.NodeReports`.
+pub mod node_reports_client {
+    /// The messages are JSON of the types in features/monitoring/swarm/src/messages.rs.
+    /// @callers members
+    /// @forward always
+    #[derive(Debug, Clone)]
+    pub struct NodeReportsClient(skep_grpc::Client);
+    impl NodeReportsClient {
+        pub fn new(transport: impl skep_grpc::Transport) -> Self {
+            Self(skep_grpc::Client::new(transport))
+        }
+        pub fn with_origin(
+            transport: impl skep_grpc::Transport,
+            origin: http::Uri,
+        ) -> Self {
+            Self(skep_grpc::Client::with_origin(transport, origin))
+        }
+        #[must_use]
+        pub fn max_decoding_message_size(self, limit_bytes: usize) -> Self {
+            Self(self.0.max_decoding_message_size(limit_bytes))
+        }
+        /// A NodeReport, twice a minute, and the LogPolicy for its services.
+        pub fn exchange(
+            &mut self,
+            request: impl tonic::IntoRequest<::prost::alloc::vec::Vec<u8>>,
+        ) -> skep_grpc::Reply<'_, ::prost::alloc::vec::Vec<u8>> {
+            self.0.unary("/skep.v1.NodeReports/Exchange", request.into_request())
+        }
+    }
+}
+/// The server of `skep.v1.NodeReports`.
+pub mod node_reports_server {
+    /// The messages are JSON of the types in features/monitoring/swarm/src/messages.rs.
+    /// @callers members
+    /// @forward always
+    #[skep_async_trait::async_trait]
+    pub trait NodeReports: Send + Sync + 'static {
+        /// A NodeReport, twice a minute, and the LogPolicy for its services.
+        async fn exchange(
+            &self,
+            request: tonic::Request<::prost::alloc::vec::Vec<u8>>,
+        ) -> Result<tonic::Response<::prost::alloc::vec::Vec<u8>>, tonic::Status>;
+    }
+    pub type NodeReportsServer<S> = skep_grpc::Server<Methods, S>;
+    #[derive(Debug)]
+    pub struct Methods;
+    impl<S: NodeReports> skep_grpc::Dispatch<S> for Methods {
+        const NAME: &'static str = "skep.v1.NodeReports";
+        fn dispatch(call: skep_grpc::Call<S>) -> skep_grpc::HttpReply {
+            match call.path() {
+                "/skep.v1.NodeReports/Exchange" => call.unary(S::exchange),
+                _ => call.unimplemented(),
+            }
+        }
+    }
+}
+/// The client of `skep.v1.ServiceTraffic`.
+pub mod service_traffic_client {
+    /// @callers managers
+    /// @forward always
+    #[derive(Debug, Clone)]
+    pub struct ServiceTrafficClient(skep_grpc::Client);
+    impl ServiceTrafficClient {
+        pub fn new(transport: impl skep_grpc::Transport) -> Self {
+            Self(skep_grpc::Client::new(transport))
+        }
+        pub fn with_origin(
+            transport: impl skep_grpc::Transport,
+            origin: http::Uri,
+        ) -> Self {
+            Self(skep_grpc::Client::with_origin(transport, origin))
+        }
+        #[must_use]
+        pub fn max_decoding_message_size(self, limit_bytes: usize) -> Self {
+            Self(self.0.max_decoding_message_size(limit_bytes))
+        }
+        /// Nothing, and the RecentTraffic by the services' ids.
+        pub fn recent(
+            &mut self,
+            request: impl tonic::IntoRequest<::prost::alloc::vec::Vec<u8>>,
+        ) -> skep_grpc::Reply<'_, ::prost::alloc::vec::Vec<u8>> {
+            self.0.unary("/skep.v1.ServiceTraffic/Recent", request.into_request())
+        }
+    }
+}
+/// The server of `skep.v1.ServiceTraffic`.
+pub mod service_traffic_server {
+    /// @callers managers
+    /// @forward always
+    #[skep_async_trait::async_trait]
+    pub trait ServiceTraffic: Send + Sync + 'static {
+        /// Nothing, and the RecentTraffic by the services' ids.
+        async fn recent(
+            &self,
+            request: tonic::Request<::prost::alloc::vec::Vec<u8>>,
+        ) -> Result<tonic::Response<::prost::alloc::vec::Vec<u8>>, tonic::Status>;
+    }
+    pub type ServiceTrafficServer<S> = skep_grpc::Server<Methods, S>;
+    #[derive(Debug)]
+    pub struct Methods;
+    impl<S: ServiceTraffic> skep_grpc::Dispatch<S> for Methods {
+        const NAME: &'static str = "skep.v1.ServiceTraffic";
+        fn dispatch(call: skep_grpc::Call<S>) -> skep_grpc::HttpReply {
+            match call.path() {
+                "/skep.v1.ServiceTraffic/Recent" => call.unary(S::recent),
                 _ => call.unimplemented(),
             }
         }

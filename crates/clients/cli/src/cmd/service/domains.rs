@@ -46,6 +46,9 @@ fn describe(names: &Value, now: &str) -> String {
     if !out.is_empty() {
         out.insert_str(0, "Domains:\n");
     }
+    if let Some(message) = names["Maintenance"].as_str() {
+        out.push_str(&format!("Maintenance:\n {message}\n"));
+    }
     match text(names, "/Trouble") {
         "" => out,
         error => format!("{out}Routing error:\n {error}\n"),

@@ -9,6 +9,8 @@ mod history;
 pub(crate) mod image_digest;
 mod inspect;
 mod list;
+mod log_lines;
+mod log_search;
 mod logs;
 mod move_data;
 mod pretty;
@@ -16,6 +18,7 @@ mod progress;
 mod references;
 mod spec;
 mod tasks;
+mod traffic;
 mod update;
 mod update_container;
 mod update_lists;
@@ -26,6 +29,7 @@ pub(super) use self::create::{is_applied, not_updated, stored_auth, unpinned, wa
 pub(super) use self::drain::await_drained_data;
 pub(super) use self::extras::set_strategy;
 pub(super) use self::list::print_services;
+pub(super) use self::log_search::print_search;
 pub(super) use self::logs::{LOG_FLAGS, print_logs};
 pub(super) use self::progress::{Rollback, wait};
 pub(super) use self::tasks::{given_filters, print_tasks};
@@ -104,6 +108,26 @@ pub(super) const COMMANDS: &[Command] = &[
         run: |context, matches| Box::pin(update::rollback(context, matches)),
     },
     Command {
+        path: "service promote",
+        aliases: &[],
+        usage: "[OPTIONS] SERVICE",
+        about: "Accept the canary of a service, and continue its update",
+        arity: Arity::Exactly(1),
+        stops_at_argument: false,
+        flags: "-d, --detach\n-q, --quiet",
+        run: |context, matches| Box::pin(traffic::promote(context, matches)),
+    },
+    Command {
+        path: "service maintenance",
+        aliases: &[],
+        usage: "[OPTIONS] SERVICE [MESSAGE]",
+        about: "Answer the requests of a service with 503 and a message",
+        arity: Arity::Between(1, 2),
+        stops_at_argument: false,
+        flags: "--off",
+        run: |context, matches| Box::pin(traffic::maintenance(context, matches)),
+    },
+    Command {
         path: "service rebalance",
         aliases: &[],
         usage: "[OPTIONS] SERVICE [SERVICE...]",
@@ -142,6 +166,16 @@ pub(super) const COMMANDS: &[Command] = &[
         stops_at_argument: false,
         flags: LOG_FLAGS,
         run: |context, matches| Box::pin(logs::run(context, matches)),
+    },
+    Command {
+        path: "service purge-logs",
+        aliases: &[],
+        usage: "SERVICE",
+        about: "Delete the logs that nodes keep of a service",
+        arity: Arity::Exactly(1),
+        stops_at_argument: false,
+        flags: "",
+        run: |context, matches| Box::pin(log_search::purge(context, matches)),
     },
     Command {
         path: "service rm",

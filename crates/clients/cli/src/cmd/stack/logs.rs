@@ -8,7 +8,7 @@ use skep_client::url;
 
 use super::{checked_name, of_stack};
 use crate::cmd::objects::text;
-use crate::cmd::service::print_logs;
+use crate::cmd::service::{print_logs, print_search};
 use crate::context::Context;
 use crate::error::CliError;
 use crate::grammar::Matches;
@@ -17,8 +17,15 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
     let stack = checked_name(matches.arg(0))?;
     let path = url("/services", &[("filters", &of_stack(stack))]);
     let services = context.client.get(&path).await?;
+    let names = select(stack, &services, &matches.args()[1..])?;
+    let all = services.as_array().into_iter().flatten();
+    let selected =
+        Vec::from_iter(all.filter(|service| names.contains(text(service, "/Spec/Name"))));
+    if print_search(context, matches, &selected).await? {
+        return Ok(());
+    }
     let mut streams = Vec::new();
-    for name in select(stack, &services, &matches.args()[1..])? {
+    for name in names {
         streams.push(print_service(context, matches, name));
     }
     match try_join_all(streams).await?.contains(&false) {

@@ -44,6 +44,8 @@ const SPEC_FLAGS: &str = "
 --http-proxy-protocol string
 --http-trust string
 --keep-digests string
+--logs-keep string
+--logs-max-disk string
 --lost-after string
 --max-snapshots uint
 --placement-strategy string

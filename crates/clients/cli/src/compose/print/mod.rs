@@ -11,9 +11,9 @@ use self::docker_order::order;
 use super::dialect::Dialect;
 use super::load::StackFile;
 use super::long_forms::scalar_text;
-use crate::compose::durations::parse_with_days;
 use crate::error::CliError;
 use crate::grammar::parse_bytes;
+use crate::grammar::parse_with_days;
 use crate::output::go_duration;
 
 pub(crate) fn print(loaded: &StackFile) -> Result<String, CliError> {

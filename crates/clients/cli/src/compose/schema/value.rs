@@ -9,9 +9,9 @@ use super::{
     MapOrNull, Number, Octal, OneOf, Options, Pairs, Ratio, Shape, Text, TextOrAny, TextOrEntries,
     TextOrList, TextOrMap, TextOrNull, Texts, Tmpfs, check_map, must_be,
 };
-use crate::compose::durations::parse_with_days;
 use crate::error::CliError;
 use crate::grammar::parse_duration;
+use crate::grammar::parse_with_days;
 
 pub(super) fn check_value(
     value: &Value,

@@ -115,7 +115,13 @@ impl Preparation {
             console_size: console_size(host.console_size),
             open_stdin: record.config.open_stdin,
             stdin_once: record.config.stdin_once,
-            log: crate::logs::spec(record, dir, &self.bundles.plugins, &settings.exec_root)?,
+            log: crate::logs::spec(
+                record,
+                dir,
+                &self.bundles.plugins,
+                &settings.exec_root,
+                &self.bundles.config.data_root,
+            )?,
             overlay: Some(OverlaySpec {
                 lower: lower.into_iter().chain([marks]).collect(),
                 upper: Some(dir.join("upper")),

@@ -14,6 +14,7 @@ use crate::container::files::shared_memory;
 use crate::container::lifecycle::Lifecycle;
 use crate::error::{EngineError, Result};
 use crate::interface::RemoveOptions;
+use crate::logs::handover;
 
 const OTHER_REMOVAL_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -60,7 +61,17 @@ impl Lifecycle {
         let record = container.record();
         let (dir, bundle) = (container.dir.clone(), container.bundle.clone());
         container.close(true);
-        let removed = blocking(move || remove_dirs(&dir, &bundle)).await?;
+        let (logged, config) = (record.clone(), self.config.clone());
+        let removed = blocking(move || {
+            // A full disk must not block a removal.
+            if let Err(error) =
+                ignore_not_found(handover::of_removed(&logged, &dir, &config.data_root))
+            {
+                tracing::warn!(container.id = %logged.id, %error, "log of a removed task cannot be kept");
+            }
+            remove_dirs(&dir, &bundle)
+        });
+        let removed = removed.await?;
         if let Err(error) = removed {
             let text = error.to_string();
             container.close(false);

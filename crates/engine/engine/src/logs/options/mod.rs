@@ -12,7 +12,7 @@ use skep_objects::go_bool;
 use skep_plugin::Plugins;
 use skep_runtime::shim::{LogFile, LogSpec, RemoteLog, Sink};
 
-use super::{gelf, plugin, remote, tag};
+use super::{gelf, handover, plugin, remote, tag};
 use crate::error::{EngineError, Result};
 use crate::record::Record;
 
@@ -113,6 +113,7 @@ pub(crate) fn spec(
     dir: &Path,
     plugins: &Plugins,
     exec_root: &Path,
+    data_root: &Path,
 ) -> Result<LogSpec> {
     let config = &record.host_config.log_config;
     let none = Options::new();
@@ -131,7 +132,10 @@ pub(crate) fn spec(
                 let tag = tag::render(template, record, path.as_deref())?;
                 attrs.insert("tag".to_owned(), tag);
             }
-            let file = file("", driver == "local", attrs)?;
+            let file = file("", driver == "local", attrs)?.map(|file| LogFile {
+                overflow: handover::prefix(record, data_root),
+                ..file
+            });
             Ok(match (file, buffer(options)?) {
                 (None, _) => LogSpec::None,
                 (Some(file), None) => LogSpec::JsonFile(file),
@@ -262,6 +266,7 @@ impl Rotation {
             max_files: self.max_files,
             compress: self.compress,
             attrs,
+            overflow: None,
         }
     }
 }

@@ -132,7 +132,14 @@ fn a_file_that_may_not_block_is_written_elsewhere() {
         let mut record = Record::default();
         record.host_config.log_config = config("json-file", options);
         let plugins = skep_plugin::Plugins::new(skep_plugin::PluginsConfig::default());
-        spec(&record, Path::new("/d"), &plugins, Path::new("/run")).unwrap()
+        spec(
+            &record,
+            Path::new("/d"),
+            &plugins,
+            Path::new("/run"),
+            Path::new("/var"),
+        )
+        .unwrap()
     };
     assert!(matches!(spec_of(&[]), LogSpec::JsonFile(_)));
     let LogSpec::Remote(remote) = spec_of(&[("mode", "non-blocking")]) else {

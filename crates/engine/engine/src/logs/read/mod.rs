@@ -265,7 +265,8 @@ fn is_after(line: &[u8], until: SystemTime) -> bool {
 }
 
 /// A line of a log file.
-pub(crate) fn parse(line: &[u8]) -> Option<LogRecord> {
+#[must_use]
+pub fn parse(line: &[u8]) -> Option<LogRecord> {
     let line: Line<'_> = serde_json::from_slice(line).ok()?;
     let time = timestamp::parse(line.time).unwrap_or(SystemTime::UNIX_EPOCH);
     let stream = if line.stream == "stderr" {

@@ -15,6 +15,9 @@ use crate::shim::spec::LogFile;
 use crate::shim::time::TimestampCache;
 use crate::sys::clone::{self, Side};
 
+/// While the daemon collects none, further files are deleted as if there were no overflow.
+const MAX_OVERFLOW_FILES: u32 = 4;
+
 /// One log file and those rotated out of it.
 #[derive(Debug)]
 pub(super) struct FileLog {
@@ -133,6 +136,7 @@ impl FileLog {
             // The compressor refers to its file by the old number. It may have exited already.
             let _ = clone::wait_for(pid);
         }
+        self.hand_over_oldest();
         let path = &self.spec.path;
         for n in (1..self.spec.max_files.saturating_sub(1)).rev() {
             for suffix in ["", ".gz"] {
@@ -150,6 +154,24 @@ impl FileLog {
             ignore_missing(moved)
         } else {
             ignore_missing(fs::remove_file(path))
+        }
+    }
+
+    /// Moves the file that the rotation is about to delete to the overflow.
+    fn hand_over_oldest(&self) {
+        let Some(overflow) = &self.spec.overflow else {
+            return;
+        };
+        for suffix in ["", ".gz"] {
+            let oldest = match self.spec.max_files {
+                0 | 1 if suffix.is_empty() => self.spec.path.clone(),
+                count => numbered(&self.spec.path, count.saturating_sub(1), suffix),
+            };
+            // Unlike a rename, a link replaces no file that is still to be collected.
+            let link = |n| fs::hard_link(&oldest, numbered(overflow, n, suffix)).is_ok();
+            if oldest.exists() && (0..MAX_OVERFLOW_FILES).any(link) {
+                let _ = fs::remove_file(&oldest);
+            }
         }
     }
 }

@@ -17,6 +17,7 @@ impl TestDir {
     fn log(&self, max_size_bytes: Option<u64>, max_files: u32) -> Log {
         let path = self.0.join("log");
         let spec = LogSpec::JsonFile(LogFile {
+            overflow: None,
             path,
             max_size_bytes,
             max_files,

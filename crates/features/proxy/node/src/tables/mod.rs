@@ -104,6 +104,7 @@ impl Tables {
             for (name, service) in &mut table.services {
                 let backend = self.backends.get(name);
                 service.tasks = backend.map(|it| self.tasks_of(it)).unwrap_or_default();
+                service.ids = backend.map(|it| it.service_ids.clone()).unwrap_or_default();
             }
             return vec![Update::Table(Box::new(table))];
         }

@@ -30,6 +30,7 @@ use crate::responses::{Before, after, plain};
 use crate::routes::Route;
 use crate::services::Service;
 use crate::shared::Serving;
+use error_page::maintenance_page;
 use headers::{drop_hop_headers, is_stream};
 use sticky::{cookie_value, new_cookie};
 
@@ -84,6 +85,8 @@ pub(crate) async fn handle(
             refusal
         }
         None => match route(&serving, &parts, &context) {
+            // It is not counted, so that it raises no alert.
+            Ok((_, service)) if service.spec.maintenance.is_some() => maintenance_page(&service),
             Ok((route, service)) => {
                 record.metrics = Some(Arc::clone(&service.metrics));
                 service.metrics.begin();
@@ -107,7 +110,7 @@ pub(crate) async fn handle(
     if response.status().is_client_error() || response.status().is_server_error() {
         error_page::show_page(&serving, &mut response);
     }
-    record.status = response.status().as_u16();
+    record.set_status(response.status().as_u16());
     record.permits = context.permits;
     if let Some(line) = record.line_mut() {
         line.user = context.user;

@@ -23,6 +23,7 @@ use crate::event_loop::TaskOutput;
 use crate::messages::{Action, Deployment, Query, Submission};
 use crate::records::{Progress, Source};
 use crate::service::Releases;
+use crate::timeline::Timeline;
 use crate::{data, objects, specs, stacks};
 
 const ROUTES: &[Route] = &[
@@ -42,6 +43,11 @@ const ROUTES: &[Route] = &[
         Box::pin(async move { inspect_stack(&call, stack) })
     }),
     // It may have the content of secrets.
+    Route::unaudited("GET stacks/*/timeline", Viewer, |call, stack| {
+        Box::pin(async move {
+            call::ok(&Timeline::of(&call.api.swarm.view()?, stack).map_err(internal)?)
+        })
+    }),
     Route::unaudited("GET stacks/*/source", Operator, |call, stack| {
         Box::pin(async move { source(&call, stack) })
     }),

@@ -6,6 +6,7 @@
 //! between calls. A new leader rebuilds it from the tasks that were created since the update
 //! started.
 
+mod canary_phase;
 mod progress;
 mod trace;
 
@@ -22,6 +23,7 @@ use skep_objects::timestamp::duration;
 use skep_store::TxError;
 
 pub use self::progress::UpdateProgress;
+use super::canary::Canary;
 use super::data_moves;
 use super::down_nodes::{self, Stay};
 use super::restart::StartWindow;
@@ -63,6 +65,8 @@ pub(crate) struct Config {
     on_failure: FailureAction,
     order: UpdateOrder,
     is_rollback: bool,
+    /// The update is at its canary: old tasks stay, and any failure of a new one fails the update.
+    is_canary: bool,
 }
 
 impl Config {
@@ -100,6 +104,7 @@ impl Config {
             on_failure: config.failure_action(),
             order: config.order(),
             is_rollback,
+            is_canary: false,
         }
     }
 
@@ -137,18 +142,24 @@ pub fn advance(
     if service.update_status.is_none() {
         service = begin(pass, &service)?;
     }
-    let config = Config::of(&service);
+    let mut config = Config::of(&service);
     if wait_for_copy(pass, &service, &config)? {
         return Ok((None, Vec::new(), None));
     }
+    let verdict = canary_phase::apply(pass, &service, &mut config)?;
     let mut progress = match progress.filter(|progress| progress.is_of(&service)) {
         Some(progress) => progress,
         None => UpdateProgress::resumed(&service, mode, &outdated, &config, pass),
     };
     progress.note_results(&service, seen, outdated.len(), pass, &config);
-    if progress.has_failed_too_often(&config) {
+    let failure = progress.has_failed_too_often(&config).then(|| {
         let task = progress.first_failed();
-        let reason = format!("due to failure or early termination of task {task}");
+        format!("due to failure or early termination of task {task}")
+    });
+    if let Some(reason) = verdict.or(failure) {
+        if config.is_canary {
+            canary_phase::withdraw(pass, &service, mode)?;
+        }
         fail(pass, &service, &config, &reason)?;
         return Ok((None, Vec::new(), None));
     }
@@ -249,6 +260,7 @@ fn begin(pass: &mut Pass<'_>, service: &Service) -> Result<Service, TxError> {
 
 fn complete(pass: &mut Pass<'_>, service: &str) -> Result<(), TxError> {
     let now = pass.now.timestamp();
+    Canary::clear(pass.tx, service)?;
     pass.tx.edit_service(service, |service| {
         let Some(status) = &mut service.update_status else {
             return;
@@ -259,7 +271,11 @@ fn complete(pass: &mut Pass<'_>, service: &str) -> Result<(), TxError> {
             _ => return,
         };
         status.set_state(state);
-        message.clone_into(&mut status.message);
+        status.message = if status.kind() == UpdateKind::Canary {
+            format!("{message}; {}", status.message)
+        } else {
+            message.to_owned()
+        };
         status.completed_at = Some(now);
     })?;
     Ok(())
@@ -273,6 +289,7 @@ fn fail(
     reason: &str,
 ) -> Result<(), TxError> {
     let now = pass.now.timestamp();
+    Canary::clear(pass.tx, &service.id)?;
     // The previous spec of a restart by schedule may be months old.
     let is_restart = service
         .update_status

@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 use skep_client::url;
 use skep_objects::api::{service::Service, task::Task};
+use skep_objects::canary::CANARY_MESSAGE;
 use skep_objects::jobs::UpdateKind;
 
 use self::job::JobProgress;
@@ -229,7 +230,12 @@ impl ProgressView {
     fn show_update_status(&mut self, status: &Value) -> Result<(), CliError> {
         let message = text(status, "/Message");
         match text(status, "/State") {
-            "updating" => self.rolls_back = false,
+            "updating" => {
+                self.rolls_back = false;
+                if let Some(canary) = message.strip_prefix(CANARY_MESSAGE) {
+                    self.lines.progress("canary", canary, Extent::default());
+                }
+            }
             "paused" => return Err(self.stopped("service update paused", message)),
             "rollback_started" => {
                 if !self.rolls_back && !message.is_empty() {

@@ -216,6 +216,7 @@ fn a_file_has_the_same_lines_as_one_written_in_place() {
     let place = TestDir::new("apart");
     let path = place.0.join("log");
     let mut driver = file::File::new(LogFile {
+        overflow: None,
         path: path.clone(),
         max_size_bytes: None,
         max_files: 1,

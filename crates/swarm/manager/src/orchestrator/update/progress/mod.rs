@@ -125,6 +125,9 @@ impl UpdateProgress {
 
     #[allow(clippy::cast_precision_loss)] // The ratio is a float for users, too.
     pub(super) fn has_failed_too_often(&self, config: &Config) -> bool {
+        if config.is_canary {
+            return !self.failed.is_empty();
+        }
         config.on_failure != FailureAction::Continue
             && !self.failed.is_empty()
             && self.failed.len() as f32 / self.total.max(1) as f32 > config.max_failure_ratio

@@ -46,14 +46,15 @@ impl UpdateProgress {
             if !self.attempts.contains_key(key) {
                 self.attempt(key, new.id.clone());
             }
-            let keeps_old_until_running = config.order == UpdateOrder::StartFirst
-                && new.observed_state() != TaskState::Running;
+            let keeps_old = config.is_canary
+                || config.order == UpdateOrder::StartFirst
+                    && new.observed_state() != TaskState::Running;
             let surplus = clean.iter().filter(|task| task.id != new.id);
             // Old tasks that do not run are useless, and may occupy the room that the new one
             // needs.
-            let old = old.iter().filter(|task| {
-                !keeps_old_until_running || task.observed_state() < TaskState::Running
-            });
+            let old = old
+                .iter()
+                .filter(|task| !keeps_old || task.observed_state() < TaskState::Running);
             for task in surplus.chain(old) {
                 restart::stop(pass, &task.id)?;
             }
@@ -107,7 +108,7 @@ impl UpdateProgress {
             .collect();
         if config.order == UpdateOrder::StartFirst && !old.is_empty() {
             let task = service::new_task(service, key, TaskState::Running, pass.tx, pass.now);
-            if !old.iter().any(|old| is_in_the_way(old, &task, pass.tx)) {
+            if config.is_canary || !old.iter().any(|old| is_in_the_way(old, &task, pass.tx)) {
                 self.attempt(key, pass.tx.create_task(task)?.id.clone());
                 return Ok(None);
             }

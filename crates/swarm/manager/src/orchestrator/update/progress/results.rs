@@ -73,7 +73,8 @@ impl UpdateProgress {
         let early = attempt
             .running
             .is_none_or(|since| now <= since + config.monitor);
-        if failed && early && !attempt.judged && !slot::has_succeeded(task) {
+        let counts = config.is_canary || early && !attempt.judged;
+        if failed && counts && !slot::has_succeeded(task) {
             self.failed.insert(task.id.clone());
         }
         if !attempt.done && state >= TaskState::Running {

@@ -1,0 +1,185 @@
+//! Judges the canaries of updates by their traffic. The orchestrator starts them, and acts on the verdict.
+
+mod counters;
+mod verdict;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use skep_api::Program;
+use skep_async::boxed;
+use skep_async_trait::async_trait;
+use skep_manager::support::{Canary, CanaryState, ControlError};
+use skep_manager::volumes::replicated::host;
+use skep_manager::{Diagnostics, LeaderService, ReadHooks, Term, WriteHooks};
+use skep_objects::CANARY_LABEL;
+use skep_objects::canary::CanaryMode;
+use skep_objects::capabilities::Capability;
+use skep_objects::jobs::UpdateKind;
+use skep_objects::swarmkit::{NodeRole, Service};
+use skep_store::records::{Record as _, UnreadableRecord};
+use skep_store::{Store, StoreObject as _, Tx, TxError, View};
+use skep_supervisor::{ServiceError, StatusHandle};
+use tokio::task::{AbortHandle, JoinSet};
+
+use self::counters::Reading;
+
+/// After an election, the nodes take a moment to connect to the leader.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// How often the first reading is repeated for nodes that are up, but have not answered.
+const MAX_RETRIES: u32 = 10;
+
+#[derive(Debug)]
+pub(super) struct Canaries(pub Arc<dyn Program>);
+
+#[async_trait]
+impl LeaderService for Canaries {
+    fn name(&self) -> &'static str {
+        "canaries"
+    }
+
+    async fn run(&self, term: &Term, status: &StatusHandle) -> Result<(), ServiceError> {
+        let work = self.follow(&term.store, status);
+        term.stop.run_until_cancelled(work).await.unwrap_or(Ok(()))
+    }
+}
+
+impl WriteHooks for Canaries {
+    fn on_service_removal(&self, tx: &mut Tx, service: &Service) -> Result<(), TxError> {
+        Canary::clear(tx, &service.id)
+    }
+}
+
+impl ReadHooks for Canaries {}
+
+impl Diagnostics for Canaries {
+    fn unreadable_records(&self, view: &View) -> Vec<UnreadableRecord> {
+        Canary::unreadable(view)
+    }
+}
+
+impl Canaries {
+    /// A new leader begins each period again.
+    async fn follow(&self, store: &Store, status: &StatusHandle) -> Result<(), ServiceError> {
+        let (_, mut watch) = store.watch();
+        let mut changed = Vec::from_iter(watch.view().services().map(|service| service.id.clone()));
+        let mut judges = JoinSet::new();
+        let mut by_service = BTreeMap::<String, AbortHandle>::new();
+        loop {
+            for id in changed.drain(..) {
+                by_service.remove(&id).inspect(AbortHandle::abort);
+                if let Some(canary) = stored(&store.view(), &id)
+                    && let CanaryState::Running(CanaryMode::Timed(period)) = canary.state
+                {
+                    let judge = judge(store.clone(), self.0.clone(), id.clone(), canary, period);
+                    by_service.insert(id, judges.spawn(boxed(judge)));
+                }
+            }
+            tokio::select! {
+                event = watch.recv() => {
+                    let Some(event) = event else { return Ok(()) };
+                    changed.extend(Canary::service_in(&event).map(str::to_owned));
+                }
+                Some(Ok(judged)) = judges.join_next() => {
+                    judged?;
+                    status.succeeded();
+                }
+            }
+        }
+    }
+}
+
+fn stored(view: &View, id: &str) -> Option<Canary> {
+    Canary::of(view, view.service(id)?).ok()?
+}
+
+async fn judge(
+    store: Store,
+    program: Arc<dyn Program>,
+    id: String,
+    canary: Canary,
+    period: Duration,
+) -> Result<(), ServiceError> {
+    let daemon = program.daemon().map_err(|error| error.message)?;
+    // If no node answers, that must not pass for a lack of traffic.
+    let (new, old) = loop {
+        let mut start = Reading::take(&daemon, &store.view(), &id).await;
+        for _ in 0..MAX_RETRIES {
+            if start.is_complete {
+                break;
+            }
+            tokio::time::sleep(RETRY_DELAY).await;
+            start = Reading::take(&daemon, &store.view(), &id).await;
+        }
+        tokio::time::sleep(period).await;
+        if let Some(traffic) = Reading::take(&daemon, &store.view(), &id)
+            .await
+            .since(&start)
+        {
+            break traffic;
+        }
+    };
+    let conclude = |tx: &mut Tx| match tx.service(&id).cloned() {
+        Some(service) if stored(tx, &id) == Some(canary) => {
+            Canary::set(tx, &service, verdict::of(new, old))
+        }
+        _ => Ok(()),
+    };
+    Ok(store.update(conclude).await?)
+}
+
+/// Lets the update continue, whatever its canary's traffic is.
+pub(super) fn promote(tx: &mut Tx, id: &str) -> Result<(), ControlError> {
+    let service = tx.service(id).cloned();
+    let service = service.ok_or_else(|| ControlError::not_found("service", id))?;
+    let state = Canary::of(tx, &service)
+        .map_err(TxError::from)?
+        .map(|canary| canary.state);
+    let is_at_canary = service
+        .update_status
+        .as_ref()
+        .is_some_and(|status| status.kind() == UpdateKind::Canary);
+    match state {
+        Some(CanaryState::Running(_)) if is_at_canary => Ok(Canary::set(
+            tx,
+            &service,
+            CanaryState::Passed("promoted".to_owned()),
+        )?),
+        Some(CanaryState::Passed(_)) if is_at_canary => Ok(()),
+        _ => {
+            let message = service
+                .update_status
+                .as_ref()
+                .map(|status| format!(": {}", status.message));
+            Err(ControlError::Invalid(format!(
+                "service {} has no running canary{}",
+                service.name(),
+                message.unwrap_or_default()
+            )))
+        }
+    }
+}
+
+/// Refuses the label where it cannot work. `service` has the new spec.
+pub(super) fn check(view: &View, service: &Service) -> Result<(), String> {
+    let Some(mode) = service.spec.as_ref().and_then(CanaryMode::of) else {
+        return Ok(());
+    };
+    mode.map_err(|why| format!("invalid value of label {CANARY_LABEL}: {why}"))?;
+    let mut managers = view.nodes().filter(|node| node.role() == NodeRole::Manager);
+    let older = managers.find(|node| node.lacks(Capability::Monitoring));
+    let older = older.map(|node| {
+        format!(
+            "the manager {} does not support it, and has to be upgraded",
+            host(node)
+        )
+    });
+    match older.or_else(|| Canary::obstacle(view, service)) {
+        Some(why) => Err(format!(
+            "service {} cannot have the label {CANARY_LABEL}: {why}",
+            service.name()
+        )),
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,119 @@
+//! Decides whether a canary has clearly more errors than the old tasks.
+
+use skep_manager::support::CanaryState;
+use skep_proxy::TaskTraffic;
+
+/// The highest chance with which a version that is as good as the old one fails.
+const FALSE_ALARM_CHANCE: f64 = 0.01;
+const MIN_ERRORS: u64 = 5;
+/// With much traffic, a smaller difference of the error rates can be certain, and still does not break a site.
+const MIN_RATE_DIFFERENCE: f64 = 0.01;
+/// With fewer requests on either side, a pass says too little about the new version.
+const ENOUGH_REQUESTS: u64 = 20;
+
+pub(super) fn of(new: TaskTraffic, old: TaskTraffic) -> CanaryState {
+    let counts = format!(
+        "{} of its {} requests failed, and {} of {} to the old tasks",
+        new.errors, new.requests, old.errors, old.requests
+    );
+    if is_clearly_worse(new, old) {
+        CanaryState::Failed(counts)
+    } else if new.requests.min(old.requests) < ENOUGH_REQUESTS {
+        CanaryState::Passed(format!(
+            "too little traffic to compare, so the health check has decided ({counts})"
+        ))
+    } else {
+        CanaryState::Passed(format!("passed ({counts})"))
+    }
+}
+
+/// If both versions are equally good, each error is the canary's with the chance of its share of the requests. The Chernoff
+/// bound limits the chance that it gets as many errors as it has.
+#[allow(clippy::cast_precision_loss)] // Counts of requests are far below 2^52.
+fn is_clearly_worse(new: TaskTraffic, old: TaskTraffic) -> bool {
+    if new.errors < MIN_ERRORS || old.requests == 0 {
+        return false;
+    }
+    let rate = |traffic: TaskTraffic| traffic.errors as f64 / traffic.requests as f64;
+    if rate(new) - rate(old) < MIN_RATE_DIFFERENCE {
+        return false;
+    }
+    let all_errors = (new.errors + old.errors) as f64;
+    let all_requests = (new.requests + old.requests) as f64;
+    let surprise = |traffic: TaskTraffic| {
+        let expected = all_errors * traffic.requests as f64 / all_requests;
+        let errors = traffic.errors as f64;
+        if traffic.errors == 0 {
+            0.0
+        } else {
+            errors * (errors / expected).ln()
+        }
+    };
+    (-surprise(new) - surprise(old)).exp() < FALSE_ALARM_CHANCE
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::rngs::StdRng;
+    use rand::{Rng as _, SeedableRng as _};
+
+    use super::*;
+
+    const RUNS: usize = 1000;
+
+    /// How many of the runs fail, with 200 requests to the canary and to each old task.
+    fn failures(new_rate: f64, old_rate: f64, old_tasks: u64) -> usize {
+        let mut random = StdRng::seed_from_u64(old_tasks);
+        let mut traffic = |requests: u64, rate: f64| TaskTraffic {
+            requests,
+            errors: (0..requests)
+                .map(|_| u64::from(random.random_bool(rate)))
+                .sum(),
+        };
+        let verdicts =
+            (0..RUNS).map(|_| of(traffic(200, new_rate), traffic(200 * old_tasks, old_rate)));
+        verdicts
+            .filter(|verdict| matches!(verdict, CanaryState::Failed(_)))
+            .count()
+    }
+
+    #[test]
+    fn equal_versions_fail_in_under_one_per_cent_of_the_runs() {
+        for old_tasks in [1, 3] {
+            for rate in [0.0, 0.01, 0.05, 0.2, 0.5, 1.0] {
+                let failed = failures(rate, rate, old_tasks);
+                assert!(failed < RUNS / 100, "{failed} at {rate} beside {old_tasks}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_fifth_of_errors_against_a_hundredth_is_caught_in_99_per_cent() {
+        for old_tasks in [1, 3, 9] {
+            for old_rate in [0.0, 0.01] {
+                let failed = failures(0.2, old_rate, old_tasks);
+                assert!(failed >= RUNS * 99 / 100, "{failed} beside {old_tasks}");
+            }
+        }
+    }
+
+    #[test]
+    fn little_traffic_passes_with_a_note_unless_it_is_proof_enough() {
+        let traffic = |errors, requests| TaskTraffic { requests, errors };
+        for (new, old, expected) in [
+            (traffic(0, 0), traffic(0, 0), "Passed(\"too little"),
+            (traffic(3, 3), traffic(0, 9), "Passed(\"too little"),
+            (traffic(90, 90), traffic(0, 0), "Passed(\"too little"),
+            (traffic(8, 8), traffic(0, 8), "Failed("),
+            (
+                traffic(900, 100_000),
+                traffic(0, 100_000),
+                "Passed(\"passed",
+            ),
+            (traffic(0, 200), traffic(200, 200), "Passed(\"passed"),
+        ] {
+            let verdict = format!("{:?}", of(new, old));
+            assert!(verdict.starts_with(expected), "{verdict}");
+        }
+    }
+}
