@@ -25,6 +25,9 @@ impl Scheduler {
             return Ok(());
         };
         let Some(at) = self.cluster.node_index(&task.node_id) else {
+            // The transaction may have a node whose event has not arrived yet.
+            let blocked = self.blocked_preassigned.entry(task.node_id.to_string());
+            blocked.or_default().insert(id.to_owned());
             return Ok(());
         };
         let volumes = self.preassigned_choices(&task, pass.tx);
