@@ -11,7 +11,8 @@ import { updateImage } from "./service-actions.js";
 import { operatorButton } from "./ui.js";
 
 /**
- * The digest that each name has at its registry; nothing until that is known. The server caches lookups.
+ * For each deployed `name@digest`, the digest that the name had at its registry afterwards; nothing until that is known.
+ * The server caches lookups.
  * @type {Map<string, string | null>}
  */
 const digests = new Map();
@@ -22,17 +23,18 @@ let lastRequest = Promise.resolve();
 export function hasNewerImage(service) {
   const [name, digest = service.ImageDigest] = (service.Spec.TaskTemplate.ContainerSpec?.Image ?? "").split("@");
   if (!digest || !name) return false;
-  if (!digests.has(name)) {
-    digests.set(name, null);
+  const deployed = `${name}@${digest}`;
+  if (!digests.has(deployed)) {
+    digests.set(deployed, null);
     lastRequest = lastRequest.then(async () => {
       const answer = await requestJson("GET", `/newest/${name}`).catch((error) =>
         notify(`Could not check ${name} for updates: ${error.message}`, "bad"),
       );
-      digests.set(name, answer?.digest ?? null);
+      digests.set(deployed, answer?.digest ?? null);
       if (answer?.digest) redraw();
     });
   }
-  const newest = digests.get(name);
+  const newest = digests.get(deployed);
   return Boolean(newest) && newest !== digest;
 }
 

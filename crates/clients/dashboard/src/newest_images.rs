@@ -1,11 +1,12 @@
 //! Checks registries for newer images than services run. Lookups happen only while the dashboard is open, one at a
-//! time, and a few times a day for each image.
+//! time, a few times a day for each image, and after each deployment of it.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::time::{Duration, Instant};
 
 use http::Method;
 use parking_lot::Mutex;
+use serde_json::Value;
 use skep_client::Client;
 
 use crate::registry_auth::{self, AUTH};
@@ -30,17 +31,26 @@ pub(crate) struct NewestImages {
 struct Known {
     /// `None` if the lookup failed.
     digest: Option<String>,
+    /// What services ran at the lookup. A deployment since then may be newer than `digest`.
+    deployed: BTreeSet<String>,
     until: Instant,
 }
 
-/// Whether a service has this image, by any digest.
-pub(crate) async fn is_used(client: &Client, image: &str) -> bool {
+/// The digests with which services have this image; an empty text for one that has it without.
+pub(crate) async fn deployed_digests(client: &Client, image: &str) -> BTreeSet<String> {
     let services = client.get("/services").await.unwrap_or_default();
-    let mut services = services.as_array().into_iter().flatten();
-    services.any(|service| {
-        let used = service["Spec"]["TaskTemplate"]["ContainerSpec"]["Image"].as_str();
-        used.and_then(|used| used.split('@').next()) == Some(image)
-    })
+    let digest_of = |service: &Value| {
+        let used = service["Spec"]["TaskTemplate"]["ContainerSpec"]["Image"].as_str()?;
+        let kept = service["ImageDigest"].as_str().unwrap_or_default();
+        let (name, digest) = used.split_once('@').unwrap_or((used, kept));
+        (name == image).then(|| digest.to_owned())
+    };
+    services
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(digest_of)
+        .collect()
 }
 
 impl NewestImages {
@@ -50,13 +60,14 @@ impl NewestImages {
         config: &CallerConfig,
         client: &Client,
         image: &str,
+        deployed: BTreeSet<String>,
     ) -> Option<String> {
-        if let Some(known) = self.known(image) {
+        if let Some(known) = self.known(image, &deployed) {
             return known.digest;
         }
         let _guard = self.lookup_lock.lock().await;
         // Another request may have filled the cache meanwhile.
-        if let Some(known) = self.known(image) {
+        if let Some(known) = self.known(image, &deployed) {
             return known.digest;
         }
         let path = format!("/distribution/{image}/json");
@@ -73,21 +84,29 @@ impl NewestImages {
         } else {
             RETRY_DELAY
         };
-        self.keep(image, digest.clone(), Instant::now() + pause);
+        let until = Instant::now() + pause;
+        self.keep(
+            image,
+            Known {
+                digest: digest.clone(),
+                deployed,
+                until,
+            },
+        );
         digest
     }
 
-    fn known(&self, image: &str) -> Option<Known> {
+    fn known(&self, image: &str, deployed: &BTreeSet<String>) -> Option<Known> {
         let known = self.known.lock().get(image).cloned();
-        known.filter(|known| known.until > Instant::now())
+        known.filter(|known| known.until > Instant::now() && known.deployed == *deployed)
     }
 
-    fn keep(&self, image: &str, digest: Option<String>, until: Instant) {
+    fn keep(&self, image: &str, known: Known) {
         let mut all = self.known.lock();
         if all.len() >= MAX_IMAGES {
             all.clear();
         }
-        all.insert(image.to_owned(), Known { digest, until });
+        all.insert(image.to_owned(), known);
     }
 }
 
@@ -98,17 +117,21 @@ mod tests {
     #[test]
     fn cached_digests_expire_and_the_cache_is_bounded() {
         let newest = NewestImages::default();
-        newest.keep("old:1", Some("sha256:1".to_owned()), Instant::now());
-        assert!(newest.known("old:1").is_none());
+        let deployed = BTreeSet::from(["sha256:1".to_owned()]);
+        let lasting = |lifetime| Known {
+            digest: None,
+            deployed: deployed.clone(),
+            until: Instant::now() + lifetime,
+        };
+        newest.keep("old:1", lasting(Duration::ZERO));
+        assert!(newest.known("old:1", &deployed).is_none());
         for number in 0..2 * MAX_IMAGES {
-            newest.keep(
-                &format!("x:{number}"),
-                None,
-                Instant::now() + DIGEST_LIFETIME,
-            );
+            newest.keep(&format!("x:{number}"), lasting(DIGEST_LIFETIME));
         }
         assert!(newest.known.lock().len() <= MAX_IMAGES);
         let last = format!("x:{}", 2 * MAX_IMAGES - 1);
-        assert!(newest.known(&last).unwrap().digest.is_none());
+        assert!(newest.known(&last, &deployed).unwrap().digest.is_none());
+        let redeployed = BTreeSet::from(["sha256:2".to_owned()]);
+        assert!(newest.known(&last, &redeployed).is_none());
     }
 }
