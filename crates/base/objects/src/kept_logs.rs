@@ -149,15 +149,20 @@ impl<'de> Deserialize<'de> for LogTime {
 
 /// The value of `skep.logs.keep`. The error says what it must be.
 pub fn parse_keep(value: &str) -> Result<Duration, String> {
+    if value == "off" {
+        return Ok(Duration::ZERO);
+    }
     let days = value
         .strip_suffix('d')
         .and_then(|days| days.parse::<u16>().ok());
     let parsed = match days {
-        _ if value == "off" => Some(Duration::ZERO),
         Some(days) => Some(Duration::from_secs(u64::from(days) * DAY_SECONDS)),
         None => go_duration::parse_length(value),
     };
-    parsed.ok_or_else(|| "must be a duration like 14d or 36h, or off".to_owned())
+    // Elsewhere, zero often means no limit.
+    parsed
+        .filter(|keep| !keep.is_zero())
+        .ok_or_else(|| "must be a duration like 14d or 36h, or off".to_owned())
 }
 
 /// RFC 3339 with nine digits always, so that columns align.

@@ -92,7 +92,7 @@ function trafficOf(services) {
   const requests = Math.round(sum("Requests"));
   const errors = Math.round(sum("Errors"));
   const share = errors ? badge(errors * 100 >= requests ? "bad" : "soon", plural(errors, "error")) : "no errors";
-  return [`${plural(requests, "request")} in the last 15 minutes`, requests > 0 && [", ", share]];
+  return [plural(requests, "recent request"), requests > 0 && [", ", share]];
 }
 
 /**

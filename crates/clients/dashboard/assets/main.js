@@ -32,7 +32,7 @@ import { createService } from "./service-forms.js";
 import { serviceView } from "./service.js";
 import { servicesView } from "./services.js";
 import { stacksView, stackView } from "./stacks.js";
-import { button, emptyMessage, isAllowed, resetUi, setRole, ui } from "./ui.js";
+import { button, emptyMessage, isAllowed, resetUi, setUser, ui } from "./ui.js";
 import { changePassword, usersView, loginPage } from "./users.js";
 import { volumesView } from "./volumes.js";
 import { start } from "./watch.js";
@@ -233,7 +233,7 @@ async function loadSession() {
   if (session?.role && answer?.role !== session.role) closeDialog();
   session = answer;
   if (!session) ui.refused = unreachableText();
-  setRole(session?.role ?? "looks");
+  setUser(session?.role ?? "looks", session?.name ?? "");
   redraw();
   if (!session?.role) return;
   await start();

@@ -120,7 +120,7 @@ function openEditor(name) {
     Promise.all([keptText("stack", name), keptText("variables", name), deployedFile(name)]).then(
       ([typed, variables, deployed]) => {
         const file = deployed || typed;
-        editor.kept = file;
+        editor.kept = typed;
         editor.isFromCommandLine = file !== typed;
         if (!editor.isChanged) Object.assign(editor, { file, variables });
         checkLater(editor);

@@ -11,8 +11,8 @@ import { compareSpecs, differences } from "./diff.js";
 import { h } from "./dom.js";
 import { durationText, shellQuote } from "./format.js";
 import { table } from "./table.js";
-import { releaseOrigin, timelineOf } from "./timeline.js";
-import { badge, card, emptyMessage, formField, link, operatorButton, timeElement, ui } from "./ui.js";
+import { releaseOrigin, TIMELINE_POLL_SECONDS, timelineOf } from "./timeline.js";
+import { badge, card, emptyMessage, formField, link, operatorButton, timeElement, ui, userName } from "./ui.js";
 
 /**
  * Times are seconds since 1970.
@@ -34,15 +34,13 @@ const stackPath = (stack) => `/stacks/${encodeURIComponent(stack)}`;
 export const releaseState = (release) => badge(TONES[release.State] ?? "past", release.State);
 
 /**
- * It offers the last release that has succeeded before the newest one that changed something.
+ * It offers what `stack rollback` restores.
  * @param {string} stack
  */
 export function rollBackButton(stack) {
   const timeline = timelineOf(stack);
-  const changed = timeline.find((release) => release.Changed.length)?.Number ?? 0;
-  const target = timeline.find(
-    (release) => release.Number < changed && release.State === "succeeded" && !release.RolledBackBy,
-  );
+  const { data } = recentGet(`${stackPath(stack)}/rollback`, "", TIMELINE_POLL_SECONDS);
+  const target = timeline.find((release) => release.Number === data?.Release);
   return target && operatorButton("Roll back", () => rollBack(stack, target, timeline[0]));
 }
 
@@ -144,7 +142,11 @@ function changesBetween(stack, from, to) {
 /** @param {string} stack @param {Release} target @param {Release} newest */
 function rollBack(stack, target, newest) {
   // A retry after a lost response must not start a second rollback.
-  const request = { RequestId: crypto.getRandomValues(new Uint32Array(4)).join("-"), Release: target.Number };
+  const request = {
+    RequestId: crypto.getRandomValues(new Uint32Array(4)).join("-"),
+    Release: target.Number,
+    Origin: { User: userName },
+  };
   openDialog({
     title: `Roll back ${stack} to release ${target.Number}`,
     verb: "Roll back",

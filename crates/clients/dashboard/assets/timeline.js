@@ -10,14 +10,14 @@ import { link, timeElement } from "./ui.js";
 /** @typedef {import("./stack-releases.js").Release} Release */
 
 /** No event reports a release. */
-const POLL_SECONDS = 15;
+export const TIMELINE_POLL_SECONDS = 15;
 
 /**
  * The newest first. There are none without a stack, and on managers that do not list them.
  * @param {string | undefined} stack @returns {Release[]}
  */
 export const timelineOf = (stack) =>
-  (stack && recentGet(`/stacks/${encodeURIComponent(stack)}/timeline`, "", POLL_SECONDS).data) || [];
+  (stack && recentGet(`/stacks/${encodeURIComponent(stack)}/timeline`, "", TIMELINE_POLL_SECONDS).data) || [];
 
 /**
  * The last release that had changed a service when one of its tasks began.

@@ -52,10 +52,12 @@ export const ROLE_NAMES = { looks: "viewer", operates: "operator", administers: 
 const ROLES = Object.keys(ROLE_NAMES);
 /** The role of the current user. */
 let role = "looks";
+export let userName = "";
 
-/** @param {string} given */
-export function setRole(given) {
-  role = given;
+/** @param {string} givenRole @param {string} name */
+export function setUser(givenRole, name) {
+  role = givenRole;
+  userName = name;
 }
 
 /** @param {"operates" | "administers"} needed */

@@ -12,7 +12,7 @@ use skep_objects::api::role::Role;
 
 use crate::dashboard::{Session, State};
 use crate::engine_routes::{self, EngineRoute};
-use crate::newest_images::is_used;
+use crate::newest_images::deployed_digests;
 use crate::overview::overview;
 use crate::page_request::PageRequest;
 use crate::registries::{self, is_credentials, is_credentials_spec};
@@ -125,10 +125,11 @@ impl PageRequest {
             config,
             ..
         } = &*self.dashboard.0;
-        if self.identity.role < Role::Operator && !is_used(client, image).await {
+        let deployed = deployed_digests(client, image).await;
+        if self.identity.role < Role::Operator && deployed.is_empty() {
             self.require(Role::Operator, &format!("the registry of {image}"))?;
         }
-        let digest = newest.digest(config, client, image).await;
+        let digest = newest.digest(config, client, image, deployed).await;
         Ok(data(
             axum::Json(json!({ "digest": digest })).into_response(),
         ))

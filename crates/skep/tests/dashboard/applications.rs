@@ -45,7 +45,7 @@ fn an_error_of_30_releases_ago_is_found_with_its_release() {
     }
     eventually_within(READINGS_DEADLINE, "the card has the errors", || {
         let text = browser.text();
-        (text.contains("requests in the last 15 minutes") && !text.contains("no errors"))
+        (text.contains("recent requests") && !text.contains("no errors"))
             .then_some(())
             .ok_or(text)
     });

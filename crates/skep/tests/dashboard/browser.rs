@@ -25,7 +25,10 @@ const FIND: &str = "
     const all = [...root.querySelectorAll('button, a, summary, label, [role=option]')];
     const seen = all.filter((one) => one.getClientRects().length && !one.disabled);
     const text = (one) => one.textContent.trim();
-    return seen.find((one) => text(one) === wanted) ?? seen.find((one) => text(one).startsWith(wanted)) ?? null;";
+    const found = seen.find((one) => text(one) === wanted) ?? seen.find((one) => text(one).startsWith(wanted));
+    // The driver does not scroll to what is behind the sticky header.
+    if (found?.getBoundingClientRect().top < 60) found.scrollIntoView({ block: 'nearest' });
+    return found ?? null;";
 
 pub struct Browser {
     pub namespace: PathBuf,

@@ -77,6 +77,13 @@ pub fn untouched_fields_are_preserved(browser: &Browser, site: &Site) {
     wanted["TaskTemplate"]["Resources"]["Limits"]["MemoryBytes"] = (80 << 20).into();
     assert_eq!(spec(manager, "full"), wanted);
 
+    // The button moves while the update is shown, so a click could miss it.
+    let state = "skep service inspect -f {{.UpdateStatus.State}} full";
+    crate::operations::await_text(manager, state, "completed");
+    eventually("the update is no longer shown", || {
+        let text = browser.text();
+        (!text.contains("task updated")).then_some(()).ok_or(text)
+    });
     browser.click("Edit settings");
     browser.fill("ports-0-published", "8093");
     browser.see("8093 → 80 (host mode)");

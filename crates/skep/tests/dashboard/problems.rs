@@ -196,6 +196,23 @@ pub fn newer_image(browser: &Browser, site: &Site) {
             .then_some(())
             .ok_or(text)
     });
+
+    // A deployment after the lookup is not older than its answer.
+    docker(&["commit", "--message", "again", "change", &image]);
+    docker(&["push", &image]);
+    docker(&[
+        "service", "update", "--quiet", "--detach", "--image", &image, "moving",
+    ]);
+    let deployed = manager.docker(&[
+        "service",
+        "inspect",
+        "-f",
+        "{{.Spec.TaskTemplate.ContainerSpec.Image}}",
+        "moving",
+    ]);
+    let (_, digest) = deployed.stdout.split_once('@').unwrap();
+    browser.see(&digest[..19]);
+    assert!(!browser.text().contains("A newer image is available."));
 }
 
 /// The service `web` is removed while a list that has it is on its way to the page. No other event tells of it.

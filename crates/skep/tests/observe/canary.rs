@@ -90,11 +90,19 @@ fn a_failed_canary_is_stopped_whatever_the_failure_action_is() {
     );
     assert_eq!(running_tasks(&site), first_tasks);
 
-    // The next rollback returns to the specification before its update.
+    // The verdict stays, so no new period begins.
+    assert_has(
+        &update("--label-add skep.canary=1h").refused(),
+        "because its canary failed",
+    );
     docker(manager, "service rollback -q shop_web").ok();
     update("--env-add CODE=500 --label-add skep.canary=5s --update-failure-action rollback -d")
         .ok();
-    await_text(manager, MESSAGE, "rollback completed");
+    await_text(
+        manager,
+        MESSAGE,
+        "rollback completed; update rolled back because its canary failed",
+    );
     deploy(&site, &with_canary(&site, "5s", "200", "two"), "").ok();
     assert_has(
         &sh(manager, MESSAGE).ok(),
@@ -147,6 +155,66 @@ fn a_manual_canary_waits_for_its_promotion_and_a_rollback_skips_it() {
 }
 
 #[test]
+fn nothing_but_its_verdict_or_a_promotion_lets_a_canary_through() {
+    let mut site = site();
+    let (manager, worker) = (&site.cluster.hosts[0], &site.cluster.hosts[3]);
+    let broken = |canary, says| with_canary(&site, canary, "500", says);
+    deploy(&site, &with_canary(&site, "manual", "200", "one"), "").ok();
+
+    // Scaling does not make the untried version the one to return to.
+    deploy(&site, &broken("manual", "two"), "--detach").ok();
+    await_text(manager, MESSAGE, "waiting for");
+    checked::skep(manager, "service scale -d shop_web=3");
+    assert_has(
+        &docker(manager, "service scale -d shop_web=0").refused(),
+        "cannot be scaled to 0",
+    );
+    checked::docker(manager, "service rollback -q shop_web");
+    await_answer(worker, "one", "200");
+    assert_has(
+        &docker(manager, "service rollback shop_web").refused(),
+        "does not have a previous spec",
+    );
+    await_text(manager, "skep stack history shop 2", "failed");
+
+    // An earlier canary is no old task.
+    deploy(&site, &broken("manual", "three"), "--detach").ok();
+    await_text(manager, MESSAGE, "waiting for");
+    let load = clients(worker);
+    let failed = deploy(&site, &broken("5s", "four"), "--atomic").refused();
+    assert_has(&failed, "requests failed, and 0 of");
+    await_answer(worker, "one", "200");
+    drop(load);
+
+    let mut moved = with_canary(&site, "5s", "200", "five");
+    for route in ["shop.test:81", "shop.test"] {
+        moved["deploy"]["labels"]["skep.http"] = json!(route);
+        assert_has(&deploy(&site, &moved, "").refused(), "route's port changes");
+    }
+
+    // The end of the old tasks is no promotion.
+    let old_tasks = running_tasks(&site);
+    deploy(&site, &broken("manual", "six"), "--detach").ok();
+    await_text(manager, MESSAGE, "waiting for");
+    for host in &site.cluster.hosts {
+        for task in &old_tasks {
+            let found = checked::skep(host, &format!("ps -q -f name={task}"));
+            if !found.trim().is_empty() {
+                checked::skep(host, &format!("kill {found}"));
+            }
+        }
+    }
+    await_answer(worker, "six", "500");
+    assert_has(&sh(manager, MESSAGE).ok(), "waiting for");
+    checked::skep(manager, "service rollback -q shop_web");
+    await_answer(worker, "one", "200");
+
+    site.cluster.hosts[3].kill();
+    let begun = skep(&site.cluster.hosts[0], "service maintenance shop_web");
+    assert_has(&begun.stderr, "host4 was not reached");
+}
+
+#[test]
 fn what_cannot_work_is_refused() {
     let site = site();
     let manager = &site.cluster.hosts[0];
@@ -162,6 +230,10 @@ fn what_cannot_work_is_refused() {
             "data in db would get a second writer",
         ),
         (
+            format!("{routed} --mount type=bind,src=/srv/db,dst=/d"),
+            "data in /srv/db would get a second writer",
+        ),
+        (
             format!("{routed} --publish mode=host,published=81,target=80"),
             "could not have its port",
         ),
@@ -174,7 +246,7 @@ fn what_cannot_work_is_refused() {
             "invalid value of label skep.alert.memory",
         ),
         (
-            "--label skep.logs.keep=forever".to_owned(),
+            "--label skep.logs.keep=0".to_owned(),
             "invalid value of label skep.logs.keep",
         ),
     ] {

@@ -64,6 +64,8 @@ fn the_page_lists_what_is_served(served: &str) {
         .filter_map(|line| line.strip_prefix("| `"))
         .filter_map(|line| line.split_once('`'))
         .map(|(name, _)| name)
+        // The page also has a table of labels.
+        .filter(|name| !name.starts_with("skep."))
         .collect();
     assert_eq!(served, listed, "the page and what is served differ");
 }

@@ -605,8 +605,12 @@ pub struct PromoteRequest {
     #[prost(string, tag = "1")]
     pub service_id: ::prost::alloc::string::String,
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct RoutingDone {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RoutingDone {
+    /// The host names of the nodes that have not confirmed a change of their routes.
+    #[prost(string, repeated, tag = "1")]
+    pub unreached: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ImageReport {
     #[prost(string, tag = "1")]

@@ -104,6 +104,13 @@ pub(super) fn sites(view: &View) -> Sites {
     }
 }
 
+/// The ports of its tasks that the service's own labels name. `None` is the one that the image exposes.
+pub(super) fn ports(view: &View, service: &Service) -> BTreeSet<Option<u16>> {
+    let routing = skep_routes::read(&[labelled(view, service, None)], &readers(view));
+    let ports = routing.backends.into_values().map(|backend| backend.port);
+    ports.collect()
+}
+
 fn peer(view: &View, service: &Service) -> Peer {
     let networks = service
         .spec

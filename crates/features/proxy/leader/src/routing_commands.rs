@@ -52,7 +52,8 @@ impl Routing for RoutingServer {
         // Another client may have changed it again.
         drop(tokio::time::timeout(TABLE_TIMEOUT, is_built).await);
         states.wait_for_acks().await;
-        Ok(RoutingDone {}.into())
+        let unreached = states.unreached();
+        Ok(RoutingDone { unreached }.into())
     }
 
     async fn promote(
@@ -64,7 +65,7 @@ impl Routing for RoutingServer {
             .store
             .update(|tx| canary::promote(tx, &request.get_ref().service_id));
         stored.await.map_err(UpdateError::into::<ControlError>)?;
-        Ok(RoutingDone {}.into())
+        Ok(RoutingDone::default().into())
     }
 }
 
@@ -88,17 +89,19 @@ pub(super) async fn set_maintenance(
         service_id: lookup::service(&call.api.manager()?, service).await?.id,
         text: text.to_owned(),
     };
-    answer(RoutingClient::new(call.api.leader()?).set_maintenance(request)).await
+    let done = answer(RoutingClient::new(call.api.leader()?).set_maintenance(request)).await?;
+    call::ok(&serde_json::json!({"Unreached": done.get_ref().unreached}))
 }
 
 pub(super) async fn promote(call: Call, service: &str) -> skep_api::Result<Response> {
     let service_id = lookup::service(&call.api.manager()?, service).await?.id;
-    answer(RoutingClient::new(call.api.leader()?).promote(PromoteRequest { service_id })).await
+    answer(RoutingClient::new(call.api.leader()?).promote(PromoteRequest { service_id })).await?;
+    Ok(call::empty(StatusCode::NO_CONTENT))
 }
 
-async fn answer<T>(asked: impl Future<Output = Result<T, Status>>) -> skep_api::Result<Response> {
+async fn answer<T>(asked: impl Future<Output = Result<T, Status>>) -> skep_api::Result<T> {
     match tokio::time::timeout(LEADER_TIMEOUT, asked).await {
-        Ok(Ok(_)) => Ok(call::empty(StatusCode::NO_CONTENT)),
+        Ok(Ok(done)) => Ok(done),
         Ok(Err(status)) => Err(match status.code() {
             Code::InvalidArgument => ApiError::invalid(status.message()),
             Code::Unimplemented => {

@@ -9,6 +9,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use futures::{Stream, StreamExt as _};
 use parking_lot::Mutex;
 use skep_grpc::Streaming;
+use skep_manager::volumes::replicated::host;
 use skep_manager::{Sessions, is_dockerd, support::LeaderPart};
 use skep_objects::skep_v1::{FrontAck, FrontCertificates, FrontSites, FrontState};
 use skep_objects::swarmkit::{Node, node_status::State};
@@ -196,6 +197,17 @@ impl FrontStates {
             }
         };
         let _ = tokio::time::timeout(ACK_TIMEOUT, all).await;
+    }
+
+    /// The host names of the nodes that may serve an earlier state. Those that are down are among them.
+    pub(super) fn unreached(&self) -> Vec<String> {
+        let version = self.published.borrow().version;
+        let (view, known) = (self.store.view(), self.nodes.lock());
+        let is_current = |node: &Node| known.get(&node.id).is_some_and(|known| *known >= version);
+        let behind = view
+            .nodes()
+            .filter(|node| !is_dockerd(node) && !is_current(node));
+        behind.map(|node| host(node).to_owned()).collect()
     }
 
     fn change(&self, change: impl FnOnce(&mut Published) -> bool) {

@@ -25,6 +25,7 @@ pub(crate) struct Metrics {
 /// The requests that were sent to one task. A retry counts again.
 #[derive(Debug, Default)]
 pub(crate) struct TaskCounters {
+    attempts: AtomicU64,
     successes: AtomicU64,
     errors: AtomicU64,
 }
@@ -42,6 +43,8 @@ pub struct TaskTraffic {
     pub requests: u64,
     /// Responses with 5xx, and requests without a response.
     pub errors: u64,
+    /// Requests that wait for the head of their response. `requests` does not have them yet.
+    pub waiting: u64,
 }
 
 /// A service's counters since the process started.
@@ -63,6 +66,7 @@ pub struct Traffic {
 
 impl TaskCounters {
     pub fn attempt(&self) -> Attempt<'_> {
+        self.attempts.fetch_add(1, Ordering::Relaxed);
         Attempt {
             counters: self,
             has_succeeded: false,
@@ -72,7 +76,15 @@ impl TaskCounters {
     pub fn traffic(&self) -> TaskTraffic {
         let errors = self.errors.load(Ordering::Relaxed);
         let requests = errors + self.successes.load(Ordering::Relaxed);
-        TaskTraffic { requests, errors }
+        let waiting = self
+            .attempts
+            .load(Ordering::Relaxed)
+            .saturating_sub(requests);
+        TaskTraffic {
+            requests,
+            errors,
+            waiting,
+        }
     }
 }
 

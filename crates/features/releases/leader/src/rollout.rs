@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use skep_manager::LeaderServices;
 use skep_manager::support::{Canary, CanaryState, HookStatus, Moment};
+use skep_objects::canary::CANARY_MESSAGE;
 use skep_objects::jobs::UpdateKind;
 use skep_objects::release::{Condition, State};
 use skep_objects::swarmkit::Task;
@@ -213,9 +214,12 @@ impl Rollout<'_> {
                 culprit,
             ))));
         }
-        if status.kind() == UpdateKind::Canary {
+        // The update may have completed with its verdict since the last look.
+        if let Some((before, canary)) = status.message.split_once(CANARY_MESSAGE)
+            && (before.is_empty() || step.awaits_canary)
+        {
             self.progress
-                .log(format!("Service {name}, {}", status.message));
+                .log(format!("Service {name}, {CANARY_MESSAGE}{canary}"));
         }
         let canary = Canary::of(view, service).map_err(TxError::from)?;
         step.awaits_canary =

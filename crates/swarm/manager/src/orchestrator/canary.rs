@@ -9,12 +9,14 @@ use sha2::{Digest as _, Sha256};
 use skep_lease::replica_set::{asks_for_replication, driver_of, mounts};
 use skep_objects::bound_ports;
 use skep_objects::canary::CanaryMode;
-use skep_objects::swarmkit::Service;
 use skep_objects::swarmkit::port_config::PublishMode;
+use skep_objects::swarmkit::{Service, service_spec};
 use skep_store::records::{Json, Record, UnreadableRecord};
 use skep_store::{Event, Tx, TxError, View};
 
-use super::service::Mode;
+use super::service::{Mode, is_dirty};
+use super::slot::is_live;
+use super::update::is_rollback;
 use crate::data_location::mounts::SlotMounts;
 use crate::named::{is_routed_by_domain, readers};
 use crate::volumes::replicated::named;
@@ -67,6 +69,17 @@ impl Canary {
         Self::name_in(event)?.strip_prefix(PREFIX)
     }
 
+    /// Whether the service has the label, and its spec has not replaced all tasks yet. A rollback must not return to such a spec.
+    pub(crate) fn is_untried(view: &View, service: &Service) -> bool {
+        let mut live = view
+            .tasks_by_service(&service.id)
+            .filter(|task| is_live(task));
+        service.spec.as_ref().and_then(CanaryMode::of).is_some()
+            && service.previous_spec.is_some()
+            && !is_rollback(service)
+            && live.any(|task| is_dirty(view, service, task))
+    }
+
     /// Why the service cannot have a canary.
     #[must_use]
     pub fn obstacle(view: &View, service: &Service) -> Option<String> {
@@ -85,7 +98,12 @@ impl Canary {
                 || driver_of(mount).is_some_and(asks_for_replication)
         });
         let local = SlotMounts::new(view, service, 1, task).local_uses();
-        let data = local.iter().find(|data| data.is_data());
+        // Several replicas share what they write to anyway.
+        let is_alone =
+            matches!(spec.mode, Some(service_spec::Mode::Replicated(mode)) if mode.replicas == 1);
+        let data = local
+            .iter()
+            .find(|data| data.is_data() || is_alone && data.is_written);
         if let Some(source) = replicated
             .map(|mount| &mount.source)
             .or(data.map(|data| &data.source))

@@ -15,16 +15,29 @@ pub(super) async fn maintenance(context: &Context, matches: &Matches) -> Result<
     let path = format!("/services/{}/maintenance", escape(name));
     let message = matches.args().get(1);
     let explain = explain_missing_route("maintenance pages");
-    if !matches.flag("off") {
+    let (answer, result) = if !matches.flag("off") {
         let body = json!({"Message": message.cloned().unwrap_or_default()});
-        context.client.post(&path, &body).await.map_err(explain)?;
-        println!("{name} answers with 503 until `skep service maintenance --off {name}`");
+        let result = format!("answers with 503 until `skep service maintenance --off {name}`");
+        (context.client.post(&path, &body).await, result)
     } else if message.is_some() {
         return Err(CliError::new("--off takes no message"));
     } else {
-        context.client.delete(&path).await.map_err(explain)?;
-        println!("{name} gets its requests again");
+        (
+            context.client.delete(&path).await,
+            "gets its requests again".to_owned(),
+        )
+    };
+    for node in answer.map_err(explain)?["Unreached"]
+        .as_array()
+        .into_iter()
+        .flatten()
+    {
+        eprintln!(
+            "WARNING: {} was not reached, and answers as before until it is back",
+            text(node, "")
+        );
     }
+    println!("{name} {result}");
     Ok(())
 }
 

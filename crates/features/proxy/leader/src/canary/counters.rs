@@ -79,6 +79,7 @@ impl Reading {
                 let before = before.copied().unwrap_or_default();
                 sum.requests += now.requests - before.requests;
                 sum.errors += now.errors - before.errors;
+                sum.waiting += now.waiting;
             }
         }
         sums
@@ -118,7 +119,11 @@ mod tests {
             let counters = reading.nodes.entry(node.to_owned()).or_default();
             counters.insert(
                 ("web".to_owned(), address(host)),
-                TaskTraffic { requests, errors },
+                TaskTraffic {
+                    requests,
+                    errors,
+                    waiting: 0,
+                },
             );
         }
         reading
@@ -134,7 +139,11 @@ mod tests {
             ("restarted", 2, 0, 7),
             ("late", 2, 80, 80),
         ]);
-        let traffic = |errors, requests| TaskTraffic { requests, errors };
+        let traffic = |errors, requests| TaskTraffic {
+            requests,
+            errors,
+            waiting: 0,
+        };
         assert_eq!(end.since(&start), Some((traffic(4, 10), traffic(1, 37))));
         assert_eq!(end.since(&Reading::default()), None);
     }

@@ -24,6 +24,7 @@ use skep_supervisor::{ServiceError, StatusHandle};
 use tokio::task::{AbortHandle, JoinSet};
 
 use self::counters::Reading;
+use crate::inputs;
 
 /// After an election, the nodes take a moment to connect to the leader.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -175,11 +176,23 @@ pub(super) fn check(view: &View, service: &Service) -> Result<(), String> {
             host(node)
         )
     });
-    match older.or_else(|| Canary::obstacle(view, service)) {
+    let obstacle = older.or_else(|| Canary::obstacle(view, service));
+    match obstacle.or_else(|| moved_port(view, service)) {
         Some(why) => Err(format!(
             "service {} cannot have the label {CANARY_LABEL}: {why}",
             service.name()
         )),
         None => Ok(()),
     }
+}
+
+/// Routes change at once, so the old tasks would get their requests at the port of the new version.
+fn moved_port(view: &View, service: &Service) -> Option<String> {
+    let stored = view.service(&service.id)?;
+    let task = |service: &Service| service.spec.as_ref()?.task.clone();
+    let (old, new) = (inputs::ports(view, stored), inputs::ports(view, service));
+    let why =
+        "its route's port changes, also for the old tasks. Deploy this change without the label";
+    (!old.is_empty() && !new.is_subset(&old) && task(stored) != task(service))
+        .then(|| why.to_owned())
 }

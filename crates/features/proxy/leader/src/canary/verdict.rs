@@ -18,6 +18,11 @@ pub(super) fn of(new: TaskTraffic, old: TaskTraffic) -> CanaryState {
     );
     if is_clearly_worse(new, old) {
         CanaryState::Failed(counts)
+    } else if is_clearly_worse(with_waiting(new), with_waiting(old)) {
+        CanaryState::Failed(format!(
+            "{} of its requests have no response yet, and {} to the old tasks",
+            new.waiting, old.waiting
+        ))
     } else if new.requests.min(old.requests) < ENOUGH_REQUESTS {
         CanaryState::Passed(format!(
             "too little traffic to compare, so the health check has decided ({counts})"
@@ -27,15 +32,28 @@ pub(super) fn of(new: TaskTraffic, old: TaskTraffic) -> CanaryState {
     }
 }
 
+/// A version that hangs has no errors until its clients give up.
+fn with_waiting(traffic: TaskTraffic) -> TaskTraffic {
+    TaskTraffic {
+        requests: traffic.requests + traffic.waiting,
+        errors: traffic.errors + traffic.waiting,
+        waiting: 0,
+    }
+}
+
 /// If both versions are equally good, each error is the canary's with the chance of its share of the requests. The Chernoff
 /// bound limits the chance that it gets as many errors as it has.
 #[allow(clippy::cast_precision_loss)] // Counts of requests are far below 2^52.
 fn is_clearly_worse(new: TaskTraffic, old: TaskTraffic) -> bool {
-    if new.errors < MIN_ERRORS || old.requests == 0 {
+    if new.errors < MIN_ERRORS {
         return false;
     }
     let rate = |traffic: TaskTraffic| traffic.errors as f64 / traffic.requests as f64;
-    if rate(new) - rate(old) < MIN_RATE_DIFFERENCE {
+    // Without enough to compare it with, a canary must at least answer most of its requests.
+    if old.requests < ENOUGH_REQUESTS && rate(new) > 0.5 {
+        return true;
+    }
+    if old.requests == 0 || rate(new) - rate(old) < MIN_RATE_DIFFERENCE {
         return false;
     }
     let all_errors = (new.errors + old.errors) as f64;
@@ -69,6 +87,7 @@ mod tests {
             errors: (0..requests)
                 .map(|_| u64::from(random.random_bool(rate)))
                 .sum(),
+            waiting: 0,
         };
         let verdicts =
             (0..RUNS).map(|_| of(traffic(200, new_rate), traffic(200 * old_tasks, old_rate)));
@@ -99,11 +118,29 @@ mod tests {
 
     #[test]
     fn little_traffic_passes_with_a_note_unless_it_is_proof_enough() {
-        let traffic = |errors, requests| TaskTraffic { requests, errors };
+        let traffic = |errors, requests| TaskTraffic {
+            requests,
+            errors,
+            waiting: 0,
+        };
+        let waiting = |waiting, requests| TaskTraffic {
+            requests,
+            errors: 0,
+            waiting,
+        };
         for (new, old, expected) in [
             (traffic(0, 0), traffic(0, 0), "Passed(\"too little"),
             (traffic(3, 3), traffic(0, 9), "Passed(\"too little"),
-            (traffic(90, 90), traffic(0, 0), "Passed(\"too little"),
+            (traffic(9, 90), traffic(0, 0), "Passed(\"too little"),
+            (traffic(90, 90), traffic(0, 0), "Failed("),
+            (traffic(80, 80), traffic(16, 16), "Failed("),
+            (
+                waiting(26, 0),
+                waiting(0, 52),
+                "Failed(\"26 of its requests have no",
+            ),
+            // Long polling.
+            (waiting(26, 100), waiting(50, 200), "Passed(\"passed"),
             (traffic(8, 8), traffic(0, 8), "Failed("),
             (
                 traffic(900, 100_000),

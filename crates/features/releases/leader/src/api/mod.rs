@@ -20,6 +20,7 @@ use skep_store::records::Record as _;
 use tonic::{Code, Status};
 
 use crate::event_loop::TaskOutput;
+use crate::history;
 use crate::messages::{Action, Deployment, Query, Submission};
 use crate::records::{Progress, Source};
 use crate::service::Releases;
@@ -42,12 +43,15 @@ const ROUTES: &[Route] = &[
     Route::unaudited("GET stacks/*/record", Viewer, |call, stack| {
         Box::pin(async move { inspect_stack(&call, stack) })
     }),
-    // It may have the content of secrets.
+    Route::unaudited("GET stacks/*/rollback", Viewer, |call, stack| {
+        Box::pin(async move { rollback_target(&call, stack) })
+    }),
     Route::unaudited("GET stacks/*/timeline", Viewer, |call, stack| {
         Box::pin(async move {
             call::ok(&Timeline::of(&call.api.swarm.view()?, stack).map_err(internal)?)
         })
     }),
+    // It may have the content of secrets.
     Route::unaudited("GET stacks/*/source", Operator, |call, stack| {
         Box::pin(async move { source(&call, stack) })
     }),
@@ -242,6 +246,14 @@ fn kept_objects(call: &Call) -> Result<Response> {
 fn inspect_stack(call: &Call, stack: &str) -> Result<Response> {
     let record = stacks::stored(&call.api.swarm.view()?, stack).map_err(internal)?;
     call::ok(&record.ok_or_else(|| no_record(stack))?)
+}
+
+/// The release that a rollback without a number would restore.
+fn rollback_target(call: &Call, stack: &str) -> Result<Response> {
+    let view = call.api.swarm.view()?;
+    let releases = Progress::of_stack(&view, stack).map_err(internal)?;
+    let target = history::last_good(&view, &releases).map_err(internal)?;
+    call::ok(&serde_json::json!({"Release": target.map(|target| target.release.number)}))
 }
 
 fn source(call: &Call, stack: &str) -> Result<Response> {

@@ -7,12 +7,13 @@ use skep_objects::jobs::{UNRESOLVED_MESSAGE, UpdateKind};
 use skep_objects::project_snapshot;
 use skep_objects::swarmkit::{
     JobStatus, Service, ServiceSpec, UpdateServiceRequest, UpdateServiceResponse, UpdateStatus,
-    Version, update_service_request::Rollback, update_status::UpdateState,
+    Version, service_spec, update_service_request::Rollback, update_status::UpdateState,
 };
-use skep_store::Tx;
+use skep_store::{StoreObject as _, Tx};
 
 use super::{Answer, check, find, is_job};
 use crate::control::{error::ControlError, replicated_volume, validate::validate_service_spec};
+use crate::orchestrator::canary::Canary;
 
 /// Replaces a service's spec, or restores the previous one.
 pub fn update(tx: &mut Tx, request: UpdateServiceRequest) -> Answer<UpdateServiceResponse> {
@@ -27,8 +28,12 @@ pub fn update(tx: &mut Tx, request: UpdateServiceRequest) -> Answer<UpdateServic
     let stored = find(tx, &request.service_id)?.clone();
     may_become(&stored, &spec)?;
     let mut service = Service::clone(&stored);
+    let is_untried = Canary::is_untried(tx, &stored);
     if rollback {
         roll_back(&mut service, tx.now())?;
+        if is_untried && service.spec_version != stored.spec_version {
+            (service.previous_spec, service.previous_spec_version) = (None, None);
+        }
         if let Some(undone) = &stored.spec {
             crate::image_records::hold_back_image(tx, undone)?;
         }
@@ -36,7 +41,17 @@ pub fn update(tx: &mut Tx, request: UpdateServiceRequest) -> Answer<UpdateServic
     } else if let Some(image) = unresolved_image(&spec) {
         show_as_paused(&mut service, image, tx.now());
     } else {
+        if is_untried && has_no_replicas(&spec) {
+            return Err(ControlError::Precondition(format!(
+                "service {} has a canary, so it cannot be scaled to 0 until its update has completed or is rolled back",
+                stored.name()
+            )));
+        }
         replace_spec(&mut service, spec);
+        if is_untried {
+            service.previous_spec.clone_from(&stored.previous_spec);
+            service.previous_spec_version = stored.previous_spec_version;
+        }
     }
     let now = tx.now();
     let spec = service.spec.get_or_insert_default();
@@ -49,6 +64,10 @@ pub fn update(tx: &mut Tx, request: UpdateServiceRequest) -> Answer<UpdateServic
     Ok(UpdateServiceResponse {
         service: Some(Service::clone(&service)),
     })
+}
+
+fn has_no_replicas(spec: &ServiceSpec) -> bool {
+    matches!(spec.mode, Some(service_spec::Mode::Replicated(mode)) if mode.replicas == 0)
 }
 
 fn may_become(service: &Service, spec: &ServiceSpec) -> Answer<()> {

@@ -19,6 +19,7 @@ use crate::pass::Pass;
 pub(super) fn apply(
     pass: &mut Pass<'_>,
     service: &Service,
+    service_mode: Mode,
     config: &mut Config,
 ) -> Result<Option<String>, TxError> {
     let Some(mode) = mode_of_update(pass, service, config) else {
@@ -27,14 +28,15 @@ pub(super) fn apply(
     // `swarm doctor` names a record that cannot be decoded. The update does not continue without it.
     let stored = Canary::of(pass.tx, service);
     let is_readable = stored.is_ok();
-    match stored.ok().flatten().map(|canary| canary.state) {
+    let has_begun = match stored.ok().flatten().map(|canary| canary.state) {
         Some(CanaryState::Passed(why)) => return set_message(pass, service, &why).map(|()| None),
         Some(CanaryState::Failed(why)) => {
             config.is_canary = true;
             return Ok(Some(format!("{CANARY_FAILED}: {why}")));
         }
-        Some(CanaryState::Running(_)) | None => {}
-    }
+        Some(CanaryState::Running(_)) => true,
+        None => false,
+    };
     let live = pass
         .tx
         .tasks_by_service(&service.id)
@@ -47,12 +49,15 @@ pub(super) fn apply(
             .iter()
             .any(|task| task.observed_state() == TaskState::Running)
     };
-    if !has_running(&old) {
+    if !has_begun && !has_running(&old) {
         let why = "skipped, because no old task runs to compare it with".to_owned();
         if is_readable {
             Canary::set(pass.tx, service, CanaryState::Passed(why))?;
         }
         return Ok(None);
+    }
+    if !has_begun {
+        stop_earlier_canaries(pass, service, service_mode)?;
     }
     config.is_canary = true;
     config.order = UpdateOrder::StartFirst;
@@ -92,6 +97,22 @@ fn set_message(pass: &mut Pass<'_>, service: &Service, text: &str) -> Result<(),
         pass.tx.edit_service(&service.id, |service| {
             service.update_status.get_or_insert_default().message = message;
         })?;
+    }
+    Ok(())
+}
+
+/// The canary of an update that this one has replaced must not count as an old task. It is the younger one in its slot.
+fn stop_earlier_canaries(
+    pass: &mut Pass<'_>,
+    service: &Service,
+    mode: Mode,
+) -> Result<(), TxError> {
+    for (_, mut tasks) in slot::slots(pass.tx, &service.id, mode) {
+        tasks.retain(|task| slot::is_live(task) && is_task_outdated(service, task, pass));
+        tasks.sort_by_key(|task| task.spec_version.map(|version| version.index));
+        for task in tasks.iter().skip(1) {
+            restart::stop(pass, &task.id)?;
+        }
     }
     Ok(())
 }

@@ -23,7 +23,7 @@ use skep_objects::timestamp::duration;
 use skep_store::TxError;
 
 pub use self::progress::UpdateProgress;
-use super::canary::Canary;
+use super::canary::{Canary, CanaryState};
 use super::data_moves;
 use super::down_nodes::{self, Stay};
 use super::restart::StartWindow;
@@ -71,12 +71,7 @@ pub(crate) struct Config {
 
 impl Config {
     fn of(service: &Service) -> Self {
-        let is_rollback = matches!(
-            state(service),
-            UpdateState::RollbackStarted
-                | UpdateState::RollbackPaused
-                | UpdateState::RollbackCompleted
-        );
+        let is_rollback = is_rollback(service);
         let spec = service.spec.as_ref();
         let given = spec.and_then(|spec| {
             if is_rollback {
@@ -146,7 +141,7 @@ pub fn advance(
     if wait_for_copy(pass, &service, &config)? {
         return Ok((None, Vec::new(), None));
     }
-    let verdict = canary_phase::apply(pass, &service, &mut config)?;
+    let verdict = canary_phase::apply(pass, &service, mode, &mut config)?;
     let mut progress = match progress.filter(|progress| progress.is_of(&service)) {
         Some(progress) => progress,
         None => UpdateProgress::resumed(&service, mode, &outdated, &config, pass),
@@ -167,7 +162,7 @@ pub fn advance(
     progress.stop_old_tasks(&service, seen, pass, &config)?;
     let started = progress.start_attempts(&service, mode, pass, &config)?;
     let wake = progress.next_wake(&config, pass.now);
-    if wake.is_none() && progress.is_done() {
+    if wake.is_none() && progress.is_done() && !config.is_canary {
         complete(pass, &service.id)?;
         return Ok((None, started, None));
     }
@@ -205,6 +200,14 @@ pub fn is_in_progress(service: &Service) -> bool {
     matches!(
         state(service),
         UpdateState::Updating | UpdateState::RollbackStarted
+    )
+}
+
+/// Whether the service has its spec from a rollback.
+pub fn is_rollback(service: &Service) -> bool {
+    matches!(
+        state(service),
+        UpdateState::RollbackStarted | UpdateState::RollbackPaused | UpdateState::RollbackCompleted
     )
 }
 
@@ -271,7 +274,7 @@ fn complete(pass: &mut Pass<'_>, service: &str) -> Result<(), TxError> {
             _ => return,
         };
         status.set_state(state);
-        status.message = if status.kind() == UpdateKind::Canary {
+        status.message = if matches!(status.kind(), UpdateKind::Canary | UpdateKind::CanaryFailed) {
             format!("{message}; {}", status.message)
         } else {
             message.to_owned()
@@ -289,7 +292,11 @@ fn fail(
     reason: &str,
 ) -> Result<(), TxError> {
     let now = pass.now.timestamp();
-    Canary::clear(pass.tx, &service.id)?;
+    // A verdict stays until the version changes, so that the next update does not try it again without traffic.
+    let canary = Canary::of(pass.tx, service).ok().flatten();
+    if !canary.is_some_and(|canary| matches!(canary.state, CanaryState::Failed(_))) {
+        Canary::clear(pass.tx, &service.id)?;
+    }
     // The previous spec of a restart by schedule may be months old.
     let is_restart = service
         .update_status
