@@ -93,7 +93,8 @@ fn fields(about: &About, machine: &str, items: &[Item]) -> String {
         kibibytes(items)
     );
     if about.has_program {
-        text += "Recommends: apparmor, ca-certificates\nSuggests: skep-docker\n";
+        text +=
+            "Recommends: apparmor, ca-certificates, git, openssh-client\nSuggests: skep-docker\n";
     } else {
         let names: Vec<&str> = about.debian_names.iter().map(|(name, _)| *name).collect();
         let provided = about.debian_names.iter();

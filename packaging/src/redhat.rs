@@ -77,7 +77,9 @@ fn add(builder: &mut PackageBuilder, item: Item) -> Result<()> {
 /// The dependencies of the package, and the packages that it replaces.
 fn relate(builder: &mut PackageBuilder, about: &About) {
     if about.has_program {
-        builder.recommends(Dependency::any("ca-certificates"));
+        for name in ["ca-certificates", "git-core"] {
+            builder.recommends(Dependency::any(name));
+        }
         return;
     }
     builder.requires(Dependency::greater_eq("skep", about.version.as_str()));

@@ -15,6 +15,7 @@ const BENCHES: &[(&str, &str, &str, &str)] = &[
     ("cluster", "skep-bench", "--bin", "cluster"),
     ("peers", "skep-bench", "--bin", "peers"),
     ("stacks", "skep-bench", "--bin", "stacks"),
+    ("git", "skep-bench", "--bin", "git"),
     ("scale", "skep-bench", "--bin", "scale"),
     ("encryption", "skep-bench", "--bin", "encryption"),
     ("idle", "skep-bench", "--bin", "idle"),

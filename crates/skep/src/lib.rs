@@ -29,6 +29,8 @@ pub enum Role {
     ReverseProxy,
     /// `skep backup-worker`: the process that makes or restores one backup. Daemons start it.
     BackupWorker,
+    /// `skep git-deploy DIR`: the process that deploys one checkout, and sees nothing else. Leaders start it.
+    GitDeployment,
     /// `skep volume-guard DIR`: the process that fences a replicated volume in time. Daemons start it.
     VolumeWatchdog,
     /// `skep volume-mirror IMAGE`: the process that serves a synchronous volume. Daemons start it.
@@ -72,6 +74,7 @@ impl Role {
             Some("front-door") => Role::ReverseProxy,
             Some(skep_backup::ROLE) => Role::BackupWorker,
             Some(skep_runtime::image_disk::watchdog::ROLE) => Role::VolumeWatchdog,
+            Some(skep_automation::ROLE) => Role::GitDeployment,
             Some(skep_mirror::ROLE) => Role::VolumeMirror,
             Some(skep_net::TUNNEL_ROLE) => Role::Tunnel,
             Some("oci") => Role::Oci,

@@ -39,6 +39,9 @@ fn main() -> ExitCode {
         skep::Role::VolumeMirror => args
             .get(2)
             .map_or(ExitCode::FAILURE, |it| skep_mirror::main(it.as_ref())),
+        skep::Role::GitDeployment => args
+            .get(2)
+            .map_or(ExitCode::FAILURE, |dir| skep_automation::main(dir.as_ref())),
         skep::Role::Tunnel => skep_net::tunnel_main(),
         skep::Role::Oci => skep_runtime::oci::main(&args[2..]),
         skep::Role::Init => skep_runtime::init::main(&args[1..]),

@@ -18,6 +18,7 @@ mod drivers;
 mod encryption;
 mod engine;
 mod engine_clients;
+mod git;
 mod golden;
 mod hardship;
 mod host_files;

@@ -113,6 +113,8 @@ pub const TARGETS: &[Target] = &[
         skep_blocks::fuzz::pieces,
         skep_blocks::fuzz::seeds,
     ),
+    target("sops_file", sops_file, seeds::sops_files),
+    target("git_address", git_address, seeds::git_addresses),
     target("tree_stream", tree_stream, skep_tree_sync::fuzz::seeds),
     target("sites", skep_routes::fuzz::sites, skep_routes::fuzz::seeds),
     target(
@@ -289,6 +291,25 @@ fn monitoring_value(bytes: &[u8]) {
         let _ = metric.parse(&value);
     }
     let _ = skep_kept_logs::Pattern::new(&value).map(|pattern| pattern.matches(bytes));
+}
+
+fn sops_file(bytes: &[u8]) {
+    let keys = skep_sops::Keys::parse(seeds::SOPS_KEY).expect("it is a key");
+    let _ = (
+        skep_sops::is_encrypted(bytes),
+        skep_sops::encrypted_variables(bytes),
+    );
+    let _ = skep_sops::decrypt(bytes, &keys);
+}
+
+/// The first line is a repository's address, and the second that of a submodule.
+fn git_address(bytes: &[u8]) {
+    let text = text(bytes);
+    let (address, submodule) = text.split_once('\n').unwrap_or((&text, "."));
+    let parsed = skep_objects::automation::GitUrl::parse(address);
+    if let Ok(url) = parsed.and_then(|url| url.of_submodule(submodule)) {
+        assert!(!url.remote.starts_with(['-', '/']), "{}", url.remote);
+    }
 }
 
 fn dockerignore(bytes: &[u8]) {

@@ -34,7 +34,7 @@ const PYPI: [&str; 12] = [
 const AXE: &str = "axe-playwright-python==0.1.8";
 /// The Ansible collections that match `ansible-core`. Only Docker's are unpacked.
 const COLLECTIONS: &str = "ansible==12.3.0";
-const CONDA: [&str; 8] = [
+const CONDA: [&str; 10] = [
     "actionlint==1.7.12",
     "docker-cli==28.3.1",
     "docker-compose==5.5.1",
@@ -43,6 +43,8 @@ const CONDA: [&str; 8] = [
     "minio-server==2025.01.20.14.49.07",
     "traefik==3.7.1",
     "caddy==2.11.2",
+    "gitea==1.25.5",
+    "go-sops==3.13.1",
 ];
 /// The programs of conda-forge that tests find in `PATH`, before Debian's.
 const IN_PATH: [&str; 3] = ["docker", "node", "npm"];

@@ -58,6 +58,12 @@ impl Dialer {
     pub fn new(dial: impl Fn() -> DuplexStream + Send + Sync + 'static) -> Self {
         Self(Arc::new(dial))
     }
+
+    /// A new connection.
+    #[must_use]
+    pub fn dial(&self) -> DuplexStream {
+        (self.0)()
+    }
 }
 
 impl fmt::Debug for Dialer {

@@ -11,6 +11,8 @@ use crate::{
 pub enum Capability {
     /// Subnets that are added to a full overlay network.
     AddedSubnets,
+    /// Stacks that follow Git or images, previews, and keys for one stack.
+    Automation,
     /// Ports on one address of the node.
     BoundPorts,
     /// Project files and one-shot services.
@@ -41,8 +43,9 @@ pub enum Capability {
     Upgrade,
 }
 
-const NAMES: [(Capability, &str); 15] = [
+const NAMES: [(Capability, &str); 16] = [
     (Capability::AddedSubnets, "added-subnets"),
+    (Capability::Automation, "automation"),
     (Capability::BoundPorts, "bound-ports"),
     (Capability::Compose, "compose"),
     (Capability::Encryption, "encryption"),
@@ -89,7 +92,8 @@ impl Capability {
             Self::Operations | Self::Upgrade => labels.contains_key(OPERATIONS_LABEL),
             // 0f2f22c3 was the first to report this version of Docker.
             Self::RouteProtections => labels.contains_key(DATA_PATH_LABEL) && major() >= Some(29),
-            Self::BoundPorts
+            Self::Automation
+            | Self::BoundPorts
             | Self::Compose
             | Self::Encryption
             | Self::LocalData

@@ -62,6 +62,18 @@ pub fn parse_length(text: &str) -> Option<Duration> {
     Some(Duration::from_nanos(nanoseconds))
 }
 
+/// The same, or a whole number of days such as `14d`.
+#[must_use]
+pub fn parse_with_days(text: &str) -> Option<Duration> {
+    let days = text
+        .strip_suffix('d')
+        .and_then(|days| days.parse::<u16>().ok());
+    match days {
+        Some(days) => Some(Duration::from_secs(u64::from(days) * 24 * 3600)),
+        None => parse_length(text),
+    }
+}
+
 /// Go's notation of a duration: `1m30s`, `500ms`, `1.5µs`.
 pub fn print(nanos: i64) -> String {
     let sign = if nanos < 0 { "-" } else { "" };

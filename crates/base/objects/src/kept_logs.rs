@@ -152,15 +152,8 @@ pub fn parse_keep(value: &str) -> Result<Duration, String> {
     if value == "off" {
         return Ok(Duration::ZERO);
     }
-    let days = value
-        .strip_suffix('d')
-        .and_then(|days| days.parse::<u16>().ok());
-    let parsed = match days {
-        Some(days) => Some(Duration::from_secs(u64::from(days) * DAY_SECONDS)),
-        None => go_duration::parse_length(value),
-    };
     // Elsewhere, zero often means no limit.
-    parsed
+    go_duration::parse_with_days(value)
         .filter(|keep| !keep.is_zero())
         .ok_or_else(|| "must be a duration like 14d or 36h, or off".to_owned())
 }

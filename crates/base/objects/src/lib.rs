@@ -28,6 +28,7 @@
 
 pub mod api;
 pub mod attachment_names;
+pub mod automation;
 pub mod autoscale;
 pub mod backup_destination;
 pub mod backup_state;

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::automation::Trigger;
 use crate::stack::Stack;
 
 /// How long a release may make no progress, unless it has a timeout of its own.
@@ -103,6 +104,11 @@ pub struct Options {
     pub queue: bool,
     /// Its result is sent to the alert channels.
     pub notify: bool,
+    /// Makes a new stack a preview, which is removed so long after its last deployment.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub expires_seconds: Option<u32>,
+    #[serde(skip_serializing_if = "Trigger::is_user")]
+    pub trigger: Trigger,
 }
 
 /// The body of `POST /stacks/{name}/rollback`.
@@ -126,6 +132,7 @@ pub struct RollbackRequest {
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct Accepted {
+    /// 0 for a commit that changes nothing, and so makes no release.
     pub number: u64,
     pub warnings: Vec<String>,
 }

@@ -7,7 +7,7 @@
 //! - `output`: tables, templates, durations and sizes as Docker prints them.
 //!
 //! Other crates add commands of their own ([`main_with`], [`Command`]), which use [`Context`], [`prompt`] and
-//! [`table`], and deploy stack files without a command line ([`StackText`]).
+//! [`table`], and deploy stack files without a command line ([`StackText`], [`GitDeployment`]).
 
 mod caller;
 mod cmd;
@@ -39,7 +39,7 @@ use std::process::ExitCode;
 
 use skep_client::BROKEN_PIPE;
 
-pub use cmd::stack::StackText;
+pub use cmd::stack::{GitDeployment, StackText};
 pub use context::Context;
 pub use grammar::{Arity, Command, Matches};
 pub use opts::registry_auth;

@@ -86,7 +86,12 @@ function historyTable(stack, releases) {
       { name: "Created", cell: (row) => timeElement(row.Created * 1000) },
       { name: "Duration", wide: true, cell: (row) => (row.Finished ? durationText(row.Finished - row.Created) : "") },
       { name: "Changed", width: "2fr", wide: true, cell: (row) => row.Changed.join(", ") },
-      { name: "Description", width: "2fr", wide: true, cell: (row) => row.Description },
+      {
+        name: "Description",
+        width: "2fr",
+        wide: true,
+        cell: (row) => [row.Description, row.Commit, row.Message].filter(Boolean).join(" "),
+      },
     ],
   });
 }

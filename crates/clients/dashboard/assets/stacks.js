@@ -16,6 +16,7 @@ import { logView } from "./logs.js";
 import { serviceCharts } from "./metrics.js";
 import { servicesTable } from "./services.js";
 import { stackEditor } from "./stack-editor.js";
+import { automationCard, fromGitButton, gitStacks } from "./stack-git.js";
 import { releasesTab, rollBackButton } from "./stack-releases.js";
 import { stackSwitch } from "./stack-switch.js";
 import { servicesByStack, STACK_LABEL, taskCounts } from "./swarm.js";
@@ -43,6 +44,7 @@ function allStacks() {
       const name = (item.Labels ?? item.Spec?.Labels)?.[STACK_LABEL];
       if (name && !stacks.has(name)) stacks.set(name, []);
     }
+  for (const name of gitStacks()) if (!stacks.has(name)) stacks.set(name, []);
   return new Map([...stacks].sort());
 }
 
@@ -56,7 +58,7 @@ export function stacksView() {
   const incompleteServices = (/** @type {any} */ item) =>
     item.services.filter((/** @type {any} */ service) => !taskCounts(service).isEnough).length;
   return [
-    h("header", { class: "title" }, h("h1", null, "Stacks"), searchField("stacks"), newStack()),
+    h("header", { class: "title" }, h("h1", null, "Stacks"), searchField("stacks"), fromGitButton(), newStack()),
     table({
       name: "stacks",
       rows,
@@ -111,6 +113,7 @@ export function stackView(name, part, release) {
     if (part === "metrics" && services.length) return serviceCharts(services);
     return [
       services.length > 0 && card(null, stackFacts(name, services)),
+      automationCard(name),
       servicesTable(services, `stack-${name}`, emptyMessage("This stack has no services.")),
     ];
   };

@@ -48,7 +48,7 @@ export function button(text, onclick, more = {}) {
  * The API value of each role and its display name, from least to most privileged.
  * @type {{ [role: string]: string }}
  */
-export const ROLE_NAMES = { looks: "viewer", operates: "operator", administers: "admin" };
+export const ROLE_NAMES = { deployer: "deployer", looks: "viewer", operates: "operator", administers: "admin" };
 const ROLES = Object.keys(ROLE_NAMES);
 /** The role of the current user. */
 let role = "looks";

@@ -17,6 +17,8 @@ const ROLE_OPTIONS = [
   ["administers", "admin: full access, including nodes and users"],
 ];
 
+const KEY_ROLE_OPTIONS = [["deployer", "deployer: deploys new images of one stack"], ...ROLE_OPTIONS];
+
 /** @type {{ users: any[] | null, error: string }} */
 let loaded = { users: null, error: "" };
 
@@ -96,19 +98,28 @@ export function changePassword(onLoggedOut) {
 
 /** Creates an API key, and shows it once. */
 function addApiKey() {
-  setUi({ name: "", role: "operates" });
+  setUi({ name: "", role: "operates", stack: "" });
+  const stack = () => (ui.role === "deployer" ? ui.stack.trim() : "");
   openDialog({
     title: "New API key",
     verb: "Create key",
     content: () => [
       formField("Name", "name", { autofocus: true, required: true, placeholder: "ci" }),
-      formField("Role", "role", { tag: "select", options: ROLE_OPTIONS }),
+      formField("Role", "role", { tag: "select", options: KEY_ROLE_OPTIONS }),
+      ui.role === "deployer" && formField("Stack", "stack", { required: true }),
     ],
     isReady: () => Boolean(ui.name?.trim()),
-    command: () => `skep dashboard key create --role ${ROLE_NAMES[ui.role]} ${ui.name || "NAME"}`,
+    command: () =>
+      `skep dashboard key create --role ${ROLE_NAMES[ui.role]} ${stack() && `--stack ${stack()} `}${ui.name || "NAME"}`,
     act: async () => {
       const name = ui.name.trim();
-      const { key } = await requestJson("POST", "/people", { name, role: ui.role, is_new: true, is_machine: true });
+      const { key } = await requestJson("POST", "/people", {
+        name,
+        role: ui.role,
+        stack: stack(),
+        is_new: true,
+        is_machine: true,
+      });
       await loadUsers();
       showKey(name, key);
     },
@@ -179,7 +190,12 @@ export function usersView(session) {
           by: (row) => row.name,
           cell: (row) => [row.name, row.name === session.name && h("span", { class: "quiet" }, " (you)")],
         },
-        { name: "Role", width: "8rem", by: (row) => row.role, cell: (row) => badge("past", ROLE_NAMES[row.role]) },
+        {
+          name: "Role",
+          width: "12rem",
+          by: (row) => row.role,
+          cell: (row) => badge("past", ROLE_NAMES[row.role], row.stack && ` of ${row.stack}`),
+        },
         {
           name: "Login",
           width: "8rem",
@@ -190,7 +206,7 @@ export function usersView(session) {
           name: "",
           width: "10rem",
           cell: (row) => [
-            button("Edit", () => editUser(row), { kind: "small plain" }),
+            !row.stack && button("Edit", () => editUser(row), { kind: "small plain" }),
             button("Remove", () => removeUser(row), { kind: "small plain" }),
           ],
         },

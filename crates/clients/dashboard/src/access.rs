@@ -24,6 +24,7 @@ impl Access {
             Self::Link(keys) => keys.is_known(headers).then(|| Identity {
                 name: String::new(),
                 role: Role::Admin,
+                stack: None,
             }),
             Self::Team(team) => team.identity(headers).await,
         }

@@ -90,6 +90,7 @@ files!(
     "services.js",
     "stack-editor.js",
     "stack-errors.js",
+    "stack-git.js",
     "stack-plan.js",
     "stack-releases.js",
     "stack-switch.js",

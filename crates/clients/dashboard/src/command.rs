@@ -23,7 +23,7 @@ pub const COMMANDS: &[Command] = &[
         about: "Create an API key and print it",
         arity: Arity::Exactly(1),
         stops_at_argument: false,
-        flags: "--role string=viewer",
+        flags: "--role string=viewer\n--stack string",
         run: |context, matches| Box::pin(key_commands::create(context, matches)),
     },
     Command {

@@ -6,12 +6,17 @@ use futures::TryStreamExt as _;
 use http::{HeaderMap, HeaderValue, Request, StatusCode, header};
 use hyper_util::rt::TokioIo;
 use skep_client::{Client, empty, full, streamed};
+use skep_objects::automation::{DEPLOYER_HEADER, WEBHOOK_HEADERS};
 use skep_objects::explain;
 
 use crate::responses;
 
 /// The headers that the engine needs. Cookies and origins stay with the dashboard.
-const FORWARDED_HEADERS: [&str; 6] = [
+const FORWARDED_HEADERS: [&str; 10] = [
+    DEPLOYER_HEADER,
+    WEBHOOK_HEADERS[0],
+    WEBHOOK_HEADERS[1],
+    WEBHOOK_HEADERS[2],
     skep_objects::service_image::BUILT_IMAGE.0,
     skep_objects::service_image::RESOLVE_IMAGE_HEADER,
     "content-type",

@@ -8,6 +8,8 @@ pub struct Identity {
     /// The user name. Empty for the user of a one-time link.
     pub name: String,
     pub role: Role,
+    /// The stack of a deployer.
+    pub stack: Option<String>,
 }
 
 /// The API key of a request.

@@ -15,6 +15,10 @@ pub(crate) async fn create(context: &Context, matches: &Matches) -> Result<(), C
         role,
         password: None,
         key: Some(api_keys::hash(&key)),
+        stack: matches
+            .given_text("stack")
+            .filter(|stack| !stack.is_empty())
+            .map(str::to_owned),
     };
     users::add(&context.client, &user).await?;
     eprintln!(
@@ -28,7 +32,11 @@ pub(crate) async fn create(context: &Context, matches: &Matches) -> Result<(), C
 pub(crate) async fn ls(context: &Context, _: &Matches) -> Result<(), CliError> {
     let mut rows = vec![vec!["NAME".to_owned(), "ROLE".to_owned()]];
     for key in list(context).await? {
-        rows.push(vec![key.name, key.role.to_string()]);
+        let scope = key
+            .stack
+            .map(|stack| format!(" of {stack}"))
+            .unwrap_or_default();
+        rows.push(vec![key.name, format!("{}{scope}", key.role)]);
     }
     print!("{}", table(&rows));
     Ok(())

@@ -17,6 +17,7 @@ mod audit_page;
 mod client_address;
 pub mod command;
 mod dashboard;
+mod deployer;
 mod engine_routes;
 mod failed_passwords;
 mod forward;

@@ -71,6 +71,7 @@ impl ApiAuth {
         Ok(Some(Identity {
             name: user.name,
             role: user.role,
+            stack: user.stack,
         }))
     }
 

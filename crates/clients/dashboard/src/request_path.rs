@@ -56,7 +56,19 @@ impl RequestPath {
 
     /// Whether this is a route such as `GET images/**/json`.
     pub(crate) fn matches(&self, method: &Method, route: &str) -> bool {
-        skep_objects::api::route::capture(route, method.as_str(), &self.0).is_some()
+        self.captured(method, route).is_some()
+    }
+
+    /// What the wildcards of such a route match.
+    pub(crate) fn captured(&self, method: &Method, route: &str) -> Option<String> {
+        skep_objects::api::route::capture(route, method.as_str(), &self.0)
+    }
+
+    /// A path such as `services/web/logs` for another object.
+    pub(crate) fn with_object(&self, id: &str) -> Self {
+        let mut segments = self.0.clone();
+        segments.splice(1..2, [id.to_owned()]);
+        Self(segments)
     }
 }
 

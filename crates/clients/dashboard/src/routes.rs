@@ -11,6 +11,7 @@ use skep_client::CliError;
 use skep_objects::api::role::Role;
 
 use crate::dashboard::{Session, State};
+use crate::deployer::{self, Admitted};
 use crate::engine_routes::{self, EngineRoute};
 use crate::newest_images::deployed_digests;
 use crate::overview::overview;
@@ -95,6 +96,9 @@ impl PageRequest {
         path: &RequestPath,
         request: Request<Body>,
     ) -> RouteResult {
+        if let (Role::Deployer, Handler::Engine) = (self.identity.role, handler) {
+            return self.engine_for_deployer(&path.skip(1), request).await;
+        }
         self.require(role, &format!("{} {path}", request.method()))?;
         let (client, config) = (
             self.dashboard.0.client.another(),
@@ -114,6 +118,25 @@ impl PageRequest {
             Handler::RemoveStack => self.remove_stack(body(request).await?).await,
             Handler::Users => Ok(users_page::route(&self, request).await),
             Handler::Audit => Ok(audit_page::of_all_managers(&client).await),
+        }
+    }
+
+    async fn engine_for_deployer(
+        mut self,
+        path: &RequestPath,
+        request: Request<Body>,
+    ) -> RouteResult {
+        let what = format!("{} {path}", request.method());
+        match deployer::admit(&self.dashboard.0.client, &self.identity, path, request).await {
+            Ok(Admitted::Answer(answer)) => Ok(json_answer(Ok(answer))),
+            Ok(Admitted::Forward(path, request)) => {
+                self.identity.role = Role::Operator;
+                self.engine(&path, *request).await
+            }
+            Err(refusal) => {
+                self.audit(&what, "refused");
+                Err(refusal)
+            }
         }
     }
 

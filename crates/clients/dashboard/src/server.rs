@@ -11,7 +11,7 @@ use axum::response::{IntoResponse as _, Response};
 use http::{HeaderValue, Method, Request, StatusCode, header};
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use skep_client::Io;
+use skep_client::{Io, escape};
 
 use crate::access::Access;
 use crate::dashboard::Dashboard;
@@ -20,7 +20,7 @@ use crate::page_request::PageRequest;
 use crate::request_path::RequestPath;
 use crate::routes::PageRoute;
 use crate::same_site::ForeignRequest;
-use crate::{assets, responses, same_site, session};
+use crate::{assets, forward, responses, same_site, session};
 
 /// How long a client may take to send the head of a request.
 const REQUEST_HEAD_TIMEOUT: Duration = Duration::from_secs(20);
@@ -51,6 +51,20 @@ impl Dashboard {
     pub(crate) async fn answer(self, from: IpAddr, request: Request<Body>) -> Response {
         let from = self.0.proxies.client(from, request.headers());
         let is_local = matches!(self.0.access, Access::Link(_));
+        let path = RequestPath::parse(request.uri().path());
+        // Its signature authenticates it, which the engine checks.
+        if let Some(stack) = path
+            .as_ref()
+            .and_then(|path| path.captured(request.method(), "POST webhooks/*"))
+            .filter(|_| !is_local)
+        {
+            return forward::forward(
+                &self.0.client,
+                &format!("/stacks/{}/webhook", escape(&stack)),
+                request,
+            )
+            .await;
+        }
         // No other site can have a browser send a key.
         let is_machine = !is_local && bearer(request.headers()).is_some();
         let checked =
@@ -67,7 +81,7 @@ impl Dashboard {
             }
             return responses::refusal(StatusCode::FORBIDDEN, &foreign.to_string());
         }
-        let Some(mut path) = RequestPath::parse(request.uri().path()) else {
+        let Some(mut path) = path else {
             return responses::refusal(StatusCode::BAD_REQUEST, "page not found");
         };
         if is_machine {

@@ -175,6 +175,7 @@ impl Team {
             return Some(Identity {
                 name: machine.name,
                 role: machine.role,
+                stack: machine.stack,
             });
         }
         let (claim, tag) = cookie(headers, SESSION_COOKIE)?.split_once('.')?;
@@ -187,6 +188,7 @@ impl Team {
         (said.until > unix_seconds()).then_some(Identity {
             name: user.name,
             role: user.role,
+            stack: user.stack,
         })
     }
 }
@@ -211,6 +213,7 @@ mod tests {
             role: Role::Operator,
             password: Some(password.into()),
             key: None,
+            stack: None,
         };
         let know = |user: User| {
             *team.known.lock() = Some(CachedUsers {
@@ -245,6 +248,7 @@ mod tests {
         let key = api_keys::create();
         know(User {
             name: "ci".into(),
+            stack: None,
             role: Role::Operator,
             password: None,
             key: Some(api_keys::hash(&key)),

@@ -20,6 +20,7 @@ pub(crate) async fn add(context: &Context, matches: &Matches) -> Result<(), CliE
         role,
         password,
         key: None,
+        stack: None,
     };
     users::add(&context.client, &user).await?;
     println!("User {} created with role {role}.", user.name);

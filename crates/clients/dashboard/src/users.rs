@@ -29,6 +29,9 @@ pub struct User {
     /// The hash of an API key. Such a user has no password and cannot log in.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
+    /// The stack of a key with the role `deployer`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stack: Option<String>,
 }
 
 /// A user, with the config that stores the record.
@@ -206,6 +209,18 @@ pub async fn remove(client: &Client, name: &str) -> Result<(), CliError> {
 }
 
 fn encode(user: &User) -> Result<String, CliError> {
+    match (user.role == Role::Deployer, &user.stack) {
+        (true, _) if user.key.is_none() => {
+            return Err(CliError::new("the deployer role is only for API keys"));
+        }
+        (true, None) => return Err(CliError::new("the deployer role needs --stack")),
+        (false, Some(_)) => {
+            return Err(CliError::new(
+                "a key for one stack must have the deployer role, because any other applies to the whole swarm",
+            ));
+        }
+        _ => {}
+    }
     serde_json::to_string(user).map_err(|error| CliError::new(error.to_string()))
 }
 

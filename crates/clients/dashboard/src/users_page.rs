@@ -25,6 +25,8 @@ struct Change {
     /// Creates an API key, which is returned only once.
     #[serde(default)]
     is_machine: bool,
+    /// For a new key with the role `deployer`.
+    stack: Option<String>,
 }
 
 pub(crate) async fn route(page_request: &PageRequest, request: Request<Body>) -> Response {
@@ -68,6 +70,7 @@ fn shown(user: &User) -> Value {
         "role": user.role,
         "password": user.password.is_some(),
         "machine": user.key.is_some(),
+        "stack": user.stack,
     })
 }
 
@@ -100,6 +103,7 @@ async fn change(page_request: &PageRequest, asked: Change) -> Result<Value, CliE
             role: asked.role.unwrap_or(Role::Viewer),
             password,
             key: key.as_deref().map(api_keys::hash),
+            stack: asked.stack.filter(|stack| !stack.is_empty()),
         };
         users::add(client, &user).await?;
         return Ok(json!({ "key": key }));
@@ -154,6 +158,7 @@ mod tests {
             role,
             password: None,
             key: key.map(str::to_owned),
+            stack: None,
         };
         let mut users = vec![
             user("Ann", Role::Admin, None),

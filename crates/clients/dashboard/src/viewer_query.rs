@@ -15,7 +15,7 @@ pub(crate) fn parameters(route: &str) -> Vec<&'static str> {
         "GET routes/traffic" => "service",
         "GET services" => "status",
         "GET services/*" => "insertDefaults",
-        "GET stacks/*/releases/*" => "after",
+        "GET stacks/*/automation" | "GET stacks/*/releases/*" => "after",
         "GET networks/*" => "scope verbose",
         "GET images/json" => "all digests shared-size manifests identity",
         "GET images/**/json" => "manifests platform",

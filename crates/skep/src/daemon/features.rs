@@ -14,7 +14,8 @@ use crate::http::{Api, server};
 use crate::observe::Facts;
 use crate::settings::config::Config;
 
-/// The features with routes. They check a spec in this order. Images come last, because resolving one may copy it.
+/// The features with routes. They check a spec in this order. Images come late, because resolving one may copy it.
+/// Only the comparison of a deployer's spec follows.
 pub const ALL: &[&dyn Feature] = &[
     &skep_local_data_leader::LocalDataFeature,
     &skep_jobs::JobsFeature,
@@ -24,10 +25,12 @@ pub const ALL: &[&dyn Feature] = &[
     &skep_proxy_leader::ProxyFeature,
     &skep_replication_leader::ReplicationFeature,
     &skep_releases::ReleasesFeature,
+    &skep_automation::AutomationFeature,
     &skep_upgrade::UpgradeFeature,
     &skep_backup::api::BackupFeature,
     &skep_csi_leader::CsiFeature,
     &skep_distribution::ImagesFeature,
+    &skep_releases::DeployerFeature,
 ];
 
 /// Lets the dashboards of this process authorise and audit the features' routes.
@@ -53,6 +56,7 @@ pub fn register(facts: &Arc<Facts>) -> (Setup, Arc<OwnProgram>) {
         .rule()
         .map_err(|_| "the daemon's proxy URL is invalid".to_owned());
     setup.add_leader(skep_proxy_leader::ProxyLeader::new(rule));
+    setup.add_leader(skep_automation::GitStacks::new(&setup, proxies.clone()));
     setup.add_leader(skep_alerts::Alerts(Box::new(move || proxies.rule())));
     setup.add_leader(super::dashboard_users::DashboardUsers);
     setup.add_leader(skep_backup_leader::VolumeBackups::default());

@@ -8,6 +8,7 @@ mod applications;
 pub mod browser;
 mod files;
 mod forms;
+mod git;
 mod local_data;
 mod logs;
 mod problems;

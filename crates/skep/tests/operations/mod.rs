@@ -82,7 +82,7 @@ fn start() -> Cluster {
 }
 
 /// Kills the leader's daemon, and starts it again when the others have elected one.
-fn change_leader(cluster: &mut Cluster) {
+pub(crate) fn change_leader(cluster: &mut Cluster) {
     let leader = cluster.leader().unwrap();
     cluster.hosts[leader].kill();
     await_text(

@@ -3,7 +3,7 @@
 
 use std::fs::{self, File};
 
-use skep_testkit::{Bucket, ChildGuard, Host, Lab, LabSpec, database, ssh};
+use skep_testkit::{Bucket, ChildGuard, Gitea, Host, Lab, LabSpec, database, ssh};
 
 use super::{PROGRAM, assert_has, await_text, sh};
 
@@ -28,8 +28,9 @@ fn import_images(host: &Host) {
 fn settings(lab: &Lab, bucket: &Bucket) -> String {
     let binds = database::binds().join(", ");
     let services = format!("services: {{web: {{volumes: [{binds}]}}, db: {{volumes: [{binds}]}}}}");
-    let binds = lab.dir().join("binds.yml");
-    fs::write(&binds, services).unwrap();
+    let out = lab.dir().join("out");
+    fs::create_dir_all(&out).unwrap();
+    fs::write(out.join("binds.yml"), services).unwrap();
     let (path, first) = (
         ssh::install(lab.dir(), &lab.hosts[0].program).unwrap(),
         lab.hosts[0].address,
@@ -39,9 +40,22 @@ fn settings(lab: &Lab, bucket: &Bucket) -> String {
         FIRST=ssh://host1 SECOND=ssh://host2 THIRD=ssh://host3 DOMAIN=shop.example.test
         BUCKET={} KEY_ID=key SECRET_KEY=secret WEBHOOK=http://{first}:8099/
         curl() {{ command curl --silent --insecure --noproxy '*' --resolve $DOMAIN:443:{first} "$@"; }}
-        skep() {{ [ "$1 $2" != 'stack deploy' ] || set -- "$@" -c {}; command skep "$@"; }}"#,
-        bucket.place,
-        binds.display()
+        skep() {{ [ "$1 $2" != 'stack deploy' ] || set -- "$@" -c binds.yml; command skep "$@"; }}"#,
+        bucket.place
+    )
+}
+
+/// Gives `git` the name, login and certificate that a user has configured.
+fn git_settings(gitea: &Gitea) -> String {
+    let repository = gitea.create_repository("shop", true).unwrap();
+    format!(
+        r#"REPOSITORY={} TOKEN={}
+        export no_proxy='*' GIT_CONFIG_GLOBAL={}/.git/config GIT_SSL_CAINFO={}
+        git() {{ [ $1 != add ] || set -- "$@" binds.yml; [ $1 = remote ] || command git "$@"; }}"#,
+        repository.https,
+        gitea.token("swarm").unwrap(),
+        repository.dir.display(),
+        repository.certificate.display()
     )
 }
 
@@ -49,7 +63,10 @@ fn settings(lab: &Lab, bucket: &Bucket) -> String {
 fn the_commands_of_the_tutorial_work() {
     let program = std::env::var("SKEP_PROGRAM").unwrap_or_else(|_| PROGRAM.to_owned());
     let mut lab = Lab::new(&LabSpec::new(program, 3)).unwrap();
-    lab.hosts.iter_mut().for_each(|it| it.start().unwrap());
+    for host in &mut lab.hosts {
+        Gitea::trusted_by(host).unwrap();
+        host.start().unwrap();
+    }
     let first = &lab.hosts[0];
     lab.hosts.iter().for_each(import_images);
     let bucket = Bucket::start(&first.namespace, &first.address.to_string()).unwrap();
@@ -57,7 +74,10 @@ fn the_commands_of_the_tutorial_work() {
     webhook.stdout(File::create(lab.dir().join("alerts")).unwrap());
     let _webhook = ChildGuard(webhook.args(["-c", WEBHOOK]).spawn().unwrap());
 
-    let settings = settings(&lab, &bucket);
+    let (client, address) = lab.make_client().unwrap();
+    let gitea = Gitea::start(&client, address, lab.dir()).unwrap();
+
+    let settings = format!("{}\n{}", settings(&lab, &bucket), git_settings(&gitea));
     let mut blocks = TUTORIAL.split("```sh\n").skip(2);
     let mut run_next = |part: &str| {
         let (block, _) = blocks.next().unwrap().split_once("```").unwrap();
@@ -80,5 +100,9 @@ fn the_commands_of_the_tutorial_work() {
     run_next("service rm");
     assert_has(&run_next("stack rollback"), "Visit 2");
     assert_has(&run_next("rollback --data"), "Visit 3");
+    assert_has(&run_next("--git"), "Deploying commit");
+    run_next("git push");
+    let page = format!("{settings}\nskep stack sync shop; curl https://$DOMAIN/");
+    assert_has(&sh(first, &page).ok(), "Guest 4");
     assert_eq!(blocks.next(), None);
 }

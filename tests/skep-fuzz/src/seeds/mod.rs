@@ -30,6 +30,25 @@ pub fn monitoring_values() -> Vec<Vec<u8>> {
     ])
 }
 
+/// The key of [`sops_files`].
+pub const SOPS_KEY: &str = include_str!("sops/key.txt");
+
+/// As `sops` 3.13 writes them.
+pub fn sops_files() -> Vec<Vec<u8>> {
+    texts(&[
+        include_str!("sops/env.txt"),
+        include_str!("sops/yaml.txt"),
+        include_str!("sops/bin.txt"),
+    ])
+}
+
+pub fn git_addresses() -> Vec<Vec<u8>> {
+    texts(&[
+        "https://git.example.com/shop.git#main:deploy\n../lib.git",
+        "git@[::1]:shop#:a/b\nssh://git@host:22/a",
+    ])
+}
+
 fn texts(list: &[&str]) -> Vec<Vec<u8>> {
     list.iter().map(|text| text.as_bytes().to_vec()).collect()
 }

@@ -5,12 +5,16 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// A user's role. Each role has all permissions of the roles before it.
+/// A user's role. From `viewer` on, each role has all permissions of those before it. A deployer has none of a
+/// viewer's, but a list of routes of its own.
 ///
 /// Roles are shown as `viewer`, `operator` and `admin`. They are stored and sent as `looks`, `operates` and
 /// `administers`, which all releases understand. Both spellings are accepted as input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Role {
+    /// Only for API keys: reads one stack, and changes its images. Older releases cannot decode it, and so refuse the key.
+    #[serde(rename = "deployer")]
+    Deployer,
     /// Has read-only access to everything except keys and files.
     #[serde(rename = "looks", alias = "viewer")]
     Viewer,
@@ -28,11 +32,12 @@ impl FromStr for Role {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         match text {
+            "deployer" => Ok(Self::Deployer),
             "viewer" | "looks" => Ok(Self::Viewer),
             "operator" | "operates" => Ok(Self::Operator),
             "admin" | "administers" => Ok(Self::Admin),
             other => Err(format!(
-                "invalid role {other:?}: must be viewer, operator or admin"
+                "invalid role {other:?}: must be viewer, operator or admin, or deployer for an API key"
             )),
         }
     }
@@ -42,6 +47,7 @@ impl FromStr for Role {
 impl fmt::Display for Role {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
+            Self::Deployer => "deployer",
             Self::Viewer => "viewer",
             Self::Operator => "operator",
             Self::Admin => "admin",

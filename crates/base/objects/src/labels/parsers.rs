@@ -209,6 +209,18 @@ pub(super) fn canary(_: &str, value: &str) -> Checked {
     crate::canary::CanaryMode::parse(value).map(drop)
 }
 
+pub(super) fn follow(_: &str, value: &str) -> Checked {
+    crate::automation::follow::Rule::parse(value).map(drop)
+}
+
+pub(super) fn follow_delay(_: &str, value: &str) -> Checked {
+    crate::automation::follow::parse_delay(value).map(drop)
+}
+
+pub(super) fn follow_period(_: &str, value: &str) -> Checked {
+    crate::automation::follow::parse_period(value).map(drop)
+}
+
 pub(super) fn log_age(_: &str, value: &str) -> Checked {
     crate::kept_logs::parse_keep(value).map(drop)
 }

@@ -93,6 +93,11 @@ table! {
         CANARY_LABEL = "skep.canary", [Service], canary, "", "",
             "How long an update compares the errors of one new task with those of the old ones, such as `2m`. `manual` waits for `service promote`";
     }
+    "Image updates", "image-updates.md" {
+        FOLLOW_LABEL = "skep.follow", [Service], follow, "", "", "Deploys new images by itself: `tag` for those with the same tag, or a range such as `17.x`";
+        FOLLOW_AFTER_LABEL = "skep.follow.after", [Service], follow_delay, "", "", "How long a new image waits before it is deployed, such as `3d`";
+        FOLLOW_EVERY_LABEL = "skep.follow.every", [Service], follow_period, "", "", "How often the registry is asked. The default is `1h`";
+    }
     "Schedules", "schedules.md" {
         SCHEDULE_LABEL = "skep.schedule", [Service], zoned_schedule, "", "", "When to start the job or restart the service: a cron expression, `@daily` or `every 10m`";
         SCHEDULE_TIMEZONE_LABEL = "skep.schedule.timezone", [Service], time_zone, "", "", "A time zone such as `Europe/Berlin`. The default is UTC";
@@ -269,6 +274,10 @@ table! {
             "The volume is an incomplete copy for a restore, or for the move with this id, and is removed if that fails";
         IMAGE_VOLUME_LABEL = "skep.image-volume", [Volume], any, "", "",
             "A Compose service mounts the volume because its image declares a `VOLUME`";
+        PREVIEW_LABEL = "skep.preview", [Volume], any, "", "",
+            "The preview with this id has created the volume, which is removed when that expires";
+        BUILD_INPUTS_LABEL = "skep.build-inputs", [Service], any, "", "",
+            "The hash of the files and settings from which a stack that follows Git has built its images";
         ADOPT_DRAINED_LABEL = "skep.adopt.drained", [Node], any, "", "",
             "`skep adopt` has drained the node, and will activate it again";
         ADOPT_REPLICAS_LABEL = "skep.adopt.replicas", [Service], any, "", "",

@@ -170,7 +170,7 @@ pub(super) async fn in_time<T>(
     answer.unwrap_or_else(|_| Err(CliError::new("the manager does not answer")))
 }
 
-async fn retry<T: DeserializeOwned, F>(request: impl Fn() -> F) -> Result<T, CliError>
+pub(super) async fn retry<T: DeserializeOwned, F>(request: impl Fn() -> F) -> Result<T, CliError>
 where
     F: Future<Output = Result<serde_json::Value, CliError>>,
 {

@@ -3,9 +3,11 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use std::sync::Arc;
 
 use skep_objects::encoding;
 
+use super::decryption::Decryption;
 use super::limits::Budget;
 use super::substitute::{Problem, substituted};
 use crate::caller::{self, Lookup};
@@ -20,6 +22,10 @@ pub(super) struct Variables {
     /// The value of `COMPOSE_PROJECT_NAME`.
     stack: Option<String>,
     files: BTreeMap<String, String>,
+    /// The names in encrypted `.env` files, which have no value here.
+    encrypted: BTreeSet<String>,
+    /// `None` if encrypted files are taken as they are.
+    pub(super) decryption: Option<Arc<Decryption>>,
     unset: RefCell<BTreeSet<String>>,
     ignored_mistakes: RefCell<Vec<String>>,
     /// Shared by all files of the stack.
@@ -52,16 +58,21 @@ impl Variables {
 
     /// Adds the variables of a file. Known ones keep their value.
     pub(super) fn with_file(&self, path: &Path, required: bool) -> Result<Self, CliError> {
-        let mut files = match required || caller::has_file(path) {
-            true => read(path, &|name| self.get(name), &self.budget)?,
-            false => BTreeMap::new(),
-        };
+        let mut files = BTreeMap::new();
+        let mut encrypted = self.encrypted.clone();
+        if let Some((_, content)) = self.encrypted_file(path) {
+            encrypted.extend(skep_sops::encrypted_variables(&content));
+        } else if required || caller::has_file(path) {
+            files = read(path, &|name| self.get(name), &self.budget)?;
+        }
         files.extend(self.files.clone());
         Ok(Self {
             given: self.given.clone(),
             has_docker_syntax: self.has_docker_syntax,
             stack: self.stack.clone(),
             files,
+            encrypted,
+            decryption: self.decryption.clone(),
             unset: RefCell::default(),
             ignored_mistakes: RefCell::default(),
             budget: self.budget.clone(),
@@ -73,9 +84,33 @@ impl Variables {
             return Some(stack.clone());
         }
         let given = self.given.get(name).cloned();
-        given
-            .or_else(|| caller::variable(name))
-            .or_else(|| self.files.get(name).cloned())
+        let value = given.or_else(|| caller::variable(name));
+        if let Some(decryption) = self
+            .decryption
+            .as_ref()
+            .filter(|_| value.is_none() && self.encrypted.contains(name))
+        {
+            decryption.note_misuse(name);
+        }
+        value.or_else(|| self.files.get(name).cloned())
+    }
+
+    pub(super) fn with_decryption(self, decryption: Option<Arc<Decryption>>) -> Self {
+        Self { decryption, ..self }
+    }
+
+    /// The content of a file that has to be decrypted. If it cannot be read, reading it as a plain file reports that.
+    pub(super) fn encrypted_file(&self, path: &Path) -> Option<(&Decryption, Vec<u8>)> {
+        let decryption = self.decryption.as_ref()?;
+        let content = caller::read_file(path).ok()?;
+        skep_sops::is_encrypted(&content).then_some((decryption, content))
+    }
+
+    /// Fails if a variable of an encrypted file was asked for.
+    pub(super) fn refuse_encrypted(&self) -> Result<(), CliError> {
+        self.decryption
+            .as_ref()
+            .map_or(Ok(()), |decryption| decryption.refuse_misuse())
     }
 
     /// Records a variable that was used without a value or a default.
@@ -111,7 +146,7 @@ pub(super) fn read(
 
 /// Parses lines of `NAME=value`, which may begin with `export`. `#` begins a comment. Quotes are removed, and
 /// variables are substituted except in single quotes.
-fn parse(
+pub(super) fn parse(
     text: &str,
     outer: Lookup<'_>,
     budget: &Budget,

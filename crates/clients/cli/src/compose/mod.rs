@@ -8,6 +8,7 @@ mod aliases;
 mod builds;
 mod cast;
 mod convert;
+mod decryption;
 mod default_files;
 mod depends;
 mod dialect;

@@ -36,6 +36,7 @@ fn engine_answer(path: &str) -> Value {
             role,
             password: None,
             key: Some(api_keys::hash(&role.to_string())),
+            stack: None,
         };
         json!({"ID": "x", "Spec": users::spec("x", "person", &json!(machine).to_string())})
     };

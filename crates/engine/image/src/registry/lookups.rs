@@ -120,6 +120,18 @@ impl Images {
         let request = request_digest(config, name.clone(), auth.clone());
         registry.lookups.run(domain, is_expected, request).await
     }
+
+    /// The tags of a name's repository.
+    ///
+    /// # Errors
+    /// The registry refuses, or does not answer.
+    pub async fn tags_in_registry(
+        &self,
+        name: &Reference,
+        auth: &RegistryAuth,
+    ) -> Result<Vec<String>, ImageError> {
+        self.0.registry.tags(name, auth).await
+    }
 }
 
 async fn request_digest(

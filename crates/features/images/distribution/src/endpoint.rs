@@ -128,7 +128,7 @@ impl Access for Rights<'_> {
             Action::Pull | Action::List => Role::Viewer,
             Action::Push | Action::Delete => Role::Operator,
         };
-        let Some(Identity { name, role }) = self.0 else {
+        let Some(Identity { name, role, .. }) = self.0 else {
             return match needed {
                 Role::Viewer => Ok(()),
                 _ => Err(unauthorized("log in to push")),

@@ -111,14 +111,8 @@ impl Applier<'_> {
             .as_ref()
             .map_or(0, |it| it.force_update)
             .wrapping_add(has_conflict.into());
+        let new = completed(self.tx, self.features, &spec)?;
         let request = update_request(stored, spec);
-        // The control API completes a spec, so only its result can be compared.
-        let mut trial = self.tx.dry_run();
-        with_features::update_now(&mut trial, self.features, request.clone())?;
-        let new = trial
-            .service(&stored.id)
-            .and_then(|it| it.spec.clone())
-            .unwrap_or_default();
         // An unchanged service keeps its previous spec, which `service rollback` restores.
         let is_unsettled = is_paused(stored) || PendingLookup::of(self.tx, &stored.id)?.is_some();
         if new != old || is_unsettled || specs::runs_on_update(&new) {
@@ -155,6 +149,32 @@ impl Applier<'_> {
     }
 }
 
+/// The spec as its service would store it. The control API completes a spec, so only its result can be compared.
+pub fn completed(
+    tx: &mut Tx,
+    features: &LeaderServices,
+    spec: &ServiceSpec,
+) -> Result<ServiceSpec> {
+    let name = specs::name(spec);
+    let stored = tx.service_by_name(name).cloned();
+    let stored = stored.ok_or_else(|| ControlError::not_found("service", name))?;
+    let mut trial = tx.dry_run();
+    with_features::update_now(&mut trial, features, update_request(&stored, spec.clone()))?;
+    let updated = trial
+        .service(&stored.id)
+        .and_then(|service| service.spec.clone());
+    Ok(updated.unwrap_or_default())
+}
+
+/// Gives the spec the number of replicas that the autoscaler has chosen.
+pub fn keep_autoscaled_replicas(spec: &mut ServiceSpec, current: &ServiceSpec) {
+    if specs::label(spec, AUTOSCALE_MAX_LABEL).is_some()
+        && specs::label(current, AUTOSCALE_MAX_LABEL).is_some()
+    {
+        spec.mode = current.mode;
+    }
+}
+
 /// Adapts an old spec to what a rollback must keep. Returns whether the service needs a step.
 pub fn prepare_rollback(
     tx: &mut Tx,
@@ -166,12 +186,7 @@ pub fn prepare_rollback(
         return Ok(!specs::runs_on_update(spec));
     };
     let current = stored.spec.clone().unwrap_or_default();
-    if specs::label(spec, AUTOSCALE_MAX_LABEL)
-        .and(specs::label(&current, AUTOSCALE_MAX_LABEL))
-        .is_some()
-    {
-        spec.mode = current.mode;
-    }
+    keep_autoscaled_replicas(spec, &current);
     restored_files::mark(spec, &current);
     let is_same = normalized(spec) == normalized(&current);
     if !specs::runs_on_update(spec) {

@@ -12,7 +12,7 @@ use crate::health::Health;
 use crate::records::{Entry, Progress, Result, Specs};
 use crate::specs::{self, normalized, services_of};
 use crate::timeline::Timeline;
-use crate::{data, objects, stacks};
+use crate::{data, objects, stacks, triggers};
 
 const KEPT_RELEASES: usize = 10;
 
@@ -65,6 +65,7 @@ pub fn end(
     for id in progress.stopped.clone() {
         data::resume(tx, progress, &id)?;
     }
+    triggers::note_end(tx, progress)?;
     if progress.options.notify {
         Notice::add(tx, result_text(progress))?;
     }

@@ -10,6 +10,9 @@ use skep_store::records::Protobuf;
 pub struct Submission {
     pub stack: String,
     pub action: Action,
+    /// The name of the key, if a deployer has sent it.
+    #[serde(default)]
+    pub deployer: Option<String>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]

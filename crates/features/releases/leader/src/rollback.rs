@@ -12,7 +12,7 @@ use crate::apply::{is_rolled_back, prepare_rollback};
 use crate::records::{Progress, Result, Specs, Stage};
 use crate::stacks::unstored_directories;
 use crate::start::{NewRelease, supersede};
-use crate::{data, history, objects, plan, specs};
+use crate::{data, history, images_only, objects, plan, specs, triggers};
 
 /// Returns the rollback's number.
 pub fn by_request(
@@ -20,12 +20,28 @@ pub fn by_request(
     features: &LeaderServices,
     stack: &str,
     request: &RollbackRequest,
+    is_deployer: bool,
 ) -> Result<u64> {
+    if is_deployer && request.data {
+        return Err(ControlError::Invalid(
+            "a deployer cannot roll back data".to_owned(),
+        ));
+    }
     let before = history::current_specs(tx, stack)?;
     if request.release.is_none() && !request.data {
         refuse_skipping(tx, stack)?;
     }
+    // Before the rollback, which may remove the last label that follows an image.
+    let paused = triggers::pause_for_rollback(tx, stack)?;
     let number = roll_back(tx, features, stack, request)?;
+    if let Some(mut rollback) = Progress::running(tx, stack)? {
+        if is_deployer {
+            let restored = rollback.specs(tx)?;
+            images_only::check_stack(tx, features, stack, &before, &restored)?;
+        }
+        rollback.release.log.extend(paused);
+        rollback.put(tx)?;
+    }
     if request.release.is_none() {
         refuse_old_secrets(tx, stack, &before)?;
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use skep_async_trait::async_trait;
-use skep_manager::support::{LeaderPart, StackRecord};
+use skep_manager::support::{ControlError, LeaderPart, StackRecord};
 use skep_manager::{Diagnostics, LeaderService, ReadHooks, Sessions, Term, WriteHooks};
 use skep_objects::problems::{Level, Problem, Subject};
 use skep_objects::release::State;
@@ -20,7 +20,7 @@ use crate::records::{Progress, Source, Specs};
 use crate::server::Server;
 use crate::timeline::Timeline;
 use crate::volume_jobs::VolumeJobs;
-use crate::{history, specs, stacks};
+use crate::{history, preview, specs, stacks, triggers};
 
 /// The leader's service.
 #[derive(Debug)]
@@ -67,6 +67,21 @@ impl LeaderService for Releases {
 }
 
 impl WriteHooks for Releases {
+    fn on_service_change(
+        &self,
+        tx: &mut Tx,
+        id: &str,
+        old: Option<&Service>,
+    ) -> Result<(), ControlError> {
+        let stack = tx
+            .service(id)
+            .and_then(|service| specs::stack(service.spec.as_ref()).map(str::to_owned));
+        match stack {
+            Some(stack) if old.is_none() => preview::note_new_service(tx, &stack),
+            _ => Ok(()),
+        }
+    }
+
     /// `stack rm` of any client stops the running release, and removes the history with the last service.
     fn on_service_removal(&self, tx: &mut Tx, service: &Service) -> Result<(), TxError> {
         let Some(stack) = specs::stack(service.spec.as_ref()) else {
@@ -90,6 +105,7 @@ impl WriteHooks for Releases {
         }
         if is_last {
             stacks::note_removal(tx, stack)?;
+            triggers::note_removal(tx, stack)?;
             releases.iter().try_for_each(|it| history::remove(tx, it))?;
         }
         Ok(())

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use skep_objects::SCHEDULE_LABEL;
 use skep_objects::jobs::CRONJOB_SCHEDULE;
 use skep_objects::labels::STACK;
 use skep_objects::project_files::mount_target;
 use skep_objects::project_snapshot::set_restored;
 use skep_objects::swarmkit::{SecretReference, Service, ServiceSpec, service_spec::Mode};
+use skep_objects::{BUILD_INPUTS_LABEL, SCHEDULE_LABEL};
 use skep_store::View;
 
 use crate::restored_files::unmarked;
@@ -55,6 +55,9 @@ pub fn runs_on_update(spec: &ServiceSpec) -> bool {
 pub fn normalized(spec: &ServiceSpec) -> ServiceSpec {
     let mut spec = spec.clone();
     set_restored(&mut spec, false);
+    if let Some(annotations) = &mut spec.annotations {
+        annotations.labels.remove(BUILD_INPUTS_LABEL);
+    }
     let task = spec.task.get_or_insert_default();
     task.force_update = 0;
     if let Some(container) = task.container_spec_mut() {

@@ -97,6 +97,7 @@ const METHODS: &[Method] = &[
     Method { service: "skep.v1.Routing", name: "Promote", allowed: AllowedCallers::Managers, forwarding: Forwarding::Always, streams_in: false },
     Method { service: "skep.v1.Routing", name: "SetMaintenance", allowed: AllowedCallers::Managers, forwarding: Forwarding::Always, streams_in: false },
     Method { service: "skep.v1.ServiceTraffic", name: "Recent", allowed: AllowedCallers::Managers, forwarding: Forwarding::Always, streams_in: false },
+    Method { service: "skep.v1.StackAutomation", name: "Call", allowed: AllowedCallers::Managers, forwarding: Forwarding::Always, streams_in: false },
     Method { service: "skep.v1.Tunnels", name: "Attend", allowed: AllowedCallers::Members, forwarding: Forwarding::Always, streams_in: true },
     Method { service: "skep.v1.Tunnels", name: "Status", allowed: AllowedCallers::Members, forwarding: Forwarding::Always, streams_in: false },
     Method { service: "skep.v1.Tunnels", name: "Switch", allowed: AllowedCallers::Managers, forwarding: Forwarding::Always, streams_in: false },

@@ -1145,6 +1145,62 @@ pub mod releases_server {
         }
     }
 }
+/// The client of `skep.v1.StackAutomation`.
+pub mod stack_automation_client {
+    /// The messages are JSON of the types in features/releases/automation/src/messages.rs.
+    /// @callers managers
+    /// @forward always
+    #[derive(Debug, Clone)]
+    pub struct StackAutomationClient(skep_grpc::Client);
+    impl StackAutomationClient {
+        pub fn new(transport: impl skep_grpc::Transport) -> Self {
+            Self(skep_grpc::Client::new(transport))
+        }
+        pub fn with_origin(
+            transport: impl skep_grpc::Transport,
+            origin: http::Uri,
+        ) -> Self {
+            Self(skep_grpc::Client::with_origin(transport, origin))
+        }
+        #[must_use]
+        pub fn max_decoding_message_size(self, limit_bytes: usize) -> Self {
+            Self(self.0.max_decoding_message_size(limit_bytes))
+        }
+        /// A Request, and the answer that its action names.
+        pub fn call(
+            &mut self,
+            request: impl tonic::IntoRequest<::prost::alloc::vec::Vec<u8>>,
+        ) -> skep_grpc::Reply<'_, ::prost::alloc::vec::Vec<u8>> {
+            self.0.unary("/skep.v1.StackAutomation/Call", request.into_request())
+        }
+    }
+}
+/// The server of `skep.v1.StackAutomation`.
+pub mod stack_automation_server {
+    /// The messages are JSON of the types in features/releases/automation/src/messages.rs.
+    /// @callers managers
+    /// @forward always
+    #[skep_async_trait::async_trait]
+    pub trait StackAutomation: Send + Sync + 'static {
+        /// A Request, and the answer that its action names.
+        async fn call(
+            &self,
+            request: tonic::Request<::prost::alloc::vec::Vec<u8>>,
+        ) -> Result<tonic::Response<::prost::alloc::vec::Vec<u8>>, tonic::Status>;
+    }
+    pub type StackAutomationServer<S> = skep_grpc::Server<Methods, S>;
+    #[derive(Debug)]
+    pub struct Methods;
+    impl<S: StackAutomation> skep_grpc::Dispatch<S> for Methods {
+        const NAME: &'static str = "skep.v1.StackAutomation";
+        fn dispatch(call: skep_grpc::Call<S>) -> skep_grpc::HttpReply {
+            match call.path() {
+                "/skep.v1.StackAutomation/Call" => call.unary(S::call),
+                _ => call.unimplemented(),
+            }
+        }
+    }
+}
 /// The client of `skep.v1.Promotions`.
 pub mod promotions_client {
     /// @callers managers

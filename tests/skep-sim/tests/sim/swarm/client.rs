@@ -52,6 +52,7 @@ impl Swarm<'_> {
     /// Returns the number of the release, or why it was refused.
     pub fn submit(&mut self, action: Action) -> Result<u64, String> {
         let text = serde_json::to_vec(&Submission {
+            deployer: None,
             stack: STACK.to_owned(),
             action,
         })

@@ -6,15 +6,18 @@ use serde_json::Value;
 use skep_objects::ids::new_id;
 use skep_objects::release::Options;
 use skep_objects::stack::Files;
+use skep_sops::Keys;
 
 use super::builds::require_last_build;
 use super::deployment::{DeployOptions, SERVICES_TIMEOUT, deploy, external_networks, manager_only};
 use super::dry_run::{DryRun, check_new_images};
+use super::git_deployment::{self, GitDeployment};
 use super::project::{self, Prepared};
 use super::remove::list;
 use super::services::ImageResolution;
 use super::{
-    checked_name, load_options, of_stack, prune, record, release, released_labels, running_dialect,
+    checked_name, git, load_options, of_stack, prune, record, release, released_labels,
+    running_dialect, sops,
 };
 use crate::cmd::releases::Releases;
 use crate::cmd::service::tagged;
@@ -26,14 +29,40 @@ use crate::grammar::Matches;
 use crate::program;
 
 /// Under the name `docker`, only these make a release.
-const RELEASE_FLAGS: [&str; 4] = ["atomic", "message", "notify", "queue"];
+const RELEASE_FLAGS: [&str; 5] = ["atomic", "expires", "message", "notify", "queue"];
 
 pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
+    if matches.given("git") {
+        return git::connect(context, matches).await;
+    }
+    match ["git-secret", "git-host-key"]
+        .iter()
+        .find(|flag| matches.given(flag))
+    {
+        Some(flag) => Err(CliError::new(format!("--{flag} needs --git"))),
+        None => deploy_files(context, matches, None).await,
+    }
+}
+
+/// `git` is set if the leader deploys a commit.
+pub(super) async fn deploy_files(
+    context: &Context,
+    matches: &Matches,
+    git: Option<&GitDeployment>,
+) -> Result<(), CliError> {
     let name = checked_name(matches.arg(0))?;
-    let files = files_flag(matches.text("files"))?;
+    let mut files = files_flag(matches.text("files"))?;
+    let sops_keys = match git {
+        Some(git) => Some(
+            Keys::parse(&git.age_key)
+                .map_err(|error| CliError::new(format!("the stack's key is damaged: {error}")))?,
+        ),
+        None => matches.flag("sops").then(sops::users_keys).transpose()?,
+    };
     let options = LoadOptions {
         stack: Some(name.to_owned()),
         builds: matches.flag("build"),
+        sops_keys,
         ..load_options(matches)?
     };
     let project = Project::read(&options)?;
@@ -63,7 +92,10 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
         .warnings
         .iter()
         .for_each(|warning| eprintln!("{warning}"));
-    let resolve = ImageResolution::from_flag(matches.text("resolve-image"))?;
+    let resolve = match git {
+        Some(_) => ImageResolution::KeepUnchanged,
+        None => ImageResolution::from_flag(matches.text("resolve-image"))?,
+    };
     if !matches.given("detach") && !matches.flag("quiet") && !is_dry && !matches.flag("atomic") {
         eprintln!(
             "Since --detach=false was not specified, tasks will be created in the background.\nIn a future release, --detach=false will become the default."
@@ -80,6 +112,15 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
     }
     let dialect = running_dialect::of_stack(loaded.dialect, &stack, &labelled);
     let notice = running_dialect::record(name, dialect, &mut stack, &labelled);
+    sops::warnings(&stack)
+        .iter()
+        .for_each(|warning| eprintln!("{warning}"));
+    let mut builds = &loaded.builds[..];
+    if let Some(git) = git {
+        git_deployment::check(&stack, dialect)?;
+        files = dialect.is_project().then_some(Files::Copy);
+        builds = git.needed_builds(builds, &mut stack, &running)?;
+    }
     let source = project.text();
     let first_file = options.files.first().filter(|file| *file != "-");
     let request = project::Request {
@@ -109,7 +150,8 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
     }
     let loaded = Loaded {
         stack,
-        builds: &loaded.builds,
+        builds,
+        git,
         source,
         project: prepared,
     };
@@ -126,6 +168,7 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
 struct Loaded<'a> {
     stack: Stack,
     builds: &'a [Build],
+    git: Option<&'a GitDeployment>,
     source: String,
     project: Prepared,
 }
@@ -155,13 +198,22 @@ async fn check_and_deploy(
     resolve: ImageResolution,
 ) -> Result<(), CliError> {
     let (name, stack, builds) = (matches.arg(0), &loaded.stack, loaded.builds);
-    let release = Options {
+    let mut release = Options {
+        expires_seconds: release::expires_seconds(matches)?,
         timeout_seconds: release::timeout_seconds(matches),
         origin: origin::of_caller(stack.project_dir.as_deref(), matches.text("message")),
         queue: matches.flag("queue"),
         notify: matches.flag("notify"),
         ..release_options(matches.flag("prune"), matches.flag("atomic"))
     };
+    if let Some(git) = loaded.git {
+        git.describe(&mut release);
+    }
+    if release.expires_seconds.is_some() && !stack.volumes.is_empty() {
+        return Err(CliError::new(
+            "--expires cannot be used with cluster volumes, which it would not remove",
+        ));
+    }
     let is_release = makes_release(matches)
         && release::check(context, name, stack, &running, &release, &loaded.project).await?;
     if release.prune {

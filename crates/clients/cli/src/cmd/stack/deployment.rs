@@ -153,6 +153,9 @@ async fn create_and_update(
         let mut accepted: Accepted = submitted?;
         accepted.warnings.splice(..0, warnings);
         let number = accepted.number;
+        if number == 0 {
+            return Ok(());
+        }
         let followed = release::follow(releases, accepted).await;
         created.is_in_use = followed.is_ok() || !releases.was_undone(number).await;
         followed?;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
+use skep_objects::{BUILD_INPUTS_LABEL, DIALECT_LABEL, PREVIEW_LABEL};
 
 use crate::cmd::objects::text;
 use crate::compose::IMAGE_LABEL;
@@ -59,7 +60,9 @@ fn compare(at: &str, known: &Value, wanted: &Value, found: &mut Vec<String>) {
             keys.sort();
             keys.dedup();
             for key in keys {
-                if NOT_IN_FILES.contains(&key.as_str()) || key == skep_objects::DIALECT_LABEL {
+                if NOT_IN_FILES.contains(&key.as_str())
+                    || [DIALECT_LABEL, PREVIEW_LABEL, BUILD_INPUTS_LABEL].contains(&key.as_str())
+                {
                     continue;
                 }
                 let (a, b) = (&known[key], &wanted[key]);

@@ -3,19 +3,20 @@
 use serde_json::json;
 use skep_client::escape;
 use skep_objects::api::node::Node;
+use skep_objects::automation::{Attempt, Automation, FollowedImage, GitStatus};
 use skep_objects::capabilities::Capability;
 use skep_objects::ids::new_id;
 use skep_objects::release::{Release, RollbackRequest, State};
 
 use super::deployment::manager_only;
-use super::{checked_name, release};
+use super::{checked_name, git, release};
 use crate::cmd::origin;
 use crate::cmd::releases::Releases;
 use crate::cmd::typed::get;
 use crate::context::Context;
 use crate::error::{CliError, ErrorCause, cause_of};
 use crate::grammar::Matches;
-use crate::output::{of_unix, table};
+use crate::output::{local_text, of_unix, table};
 
 pub(super) async fn history(context: &Context, matches: &Matches) -> Result<(), CliError> {
     let (stack, number) = (checked_name(matches.arg(0))?, release_number(matches)?);
@@ -24,7 +25,18 @@ pub(super) async fn history(context: &Context, matches: &Matches) -> Result<(), 
     let failed = releases.iter().filter(|it| it.state == State::Failed);
     let failed = Vec::from_iter(failed.map(|it| it.number));
     releases.retain(|it| number.is_none_or(|number| it.number == number));
+    let mut automation = Vec::new();
+    if number.is_none() && matches.text("format") != "json" {
+        automation = automation_lines(&git::status(context, stack, None).await?);
+    }
     let Some(newest) = releases.first() else {
+        if !automation.is_empty() {
+            println!(
+                "Stack {stack} has no releases.\n\n{}",
+                automation.join("\n")
+            );
+            return Ok(());
+        }
         let which = number.map_or("releases".to_owned(), |it| format!("release {it}"));
         return Err(CliError::new(format!("stack {stack} has no {which}")));
     };
@@ -59,6 +71,9 @@ pub(super) async fn history(context: &Context, matches: &Matches) -> Result<(), 
             if !newest.error.is_empty() {
                 println!("\nRelease {}: {}", newest.number, newest.error);
             }
+            if !automation.is_empty() {
+                println!("\n{}", automation.join("\n"));
+            }
         }
         "json" => releases.iter().for_each(|it| println!("{}", json!(it))),
         other => {
@@ -70,6 +85,81 @@ pub(super) async fn history(context: &Context, matches: &Matches) -> Result<(), 
         }
     }
     Ok(())
+}
+
+/// What the stack follows, and how that is going.
+fn automation_lines(automation: &Automation) -> Vec<String> {
+    let mut lines = Vec::new();
+    let mut add = |title: &str, text: &str| {
+        lines.push(format!(
+            "{title:<12} {}",
+            text.trim_end().replace('\n', "\n             ")
+        ))
+    };
+    if let Some(GitStatus {
+        source,
+        attempt,
+        activity,
+    }) = &automation.git
+    {
+        add("Git:", &source.address);
+        if let Some(Attempt {
+            commit,
+            outcome,
+            release,
+            error,
+            ..
+        }) = attempt
+        {
+            let outcome = json!(outcome);
+            let release = release
+                .map(|number| format!(", release {number}"))
+                .unwrap_or_default();
+            let (id, author, subject) = (commit.short_id(), &commit.author, &commit.subject);
+            add(
+                "Last commit:",
+                &format!(
+                    "{id} by {author}, {subject:?}: {}{release}\n{error}",
+                    outcome.as_str().unwrap_or_default()
+                ),
+            );
+        }
+        if let Some(commit) = &activity.deploying {
+            add("Deploying:", &format!("{commit:.12}"));
+        }
+        match &activity.check {
+            Some(check) if check.error.is_empty() => add("Last check:", &of_unix(check.time)),
+            Some(check) => add(
+                "Last check:",
+                &format!("{}, failed: {}", of_unix(check.time), check.error),
+            ),
+            None => add("Last check:", "none since the leader was elected"),
+        }
+    }
+    for FollowedImage {
+        service,
+        rule,
+        state,
+    } in &automation.images
+    {
+        add("Image:", &format!("{service} follows {rule}: {state}"));
+    }
+    if let Some(reason) = &automation.paused {
+        add("Paused:", reason);
+    }
+    if let Some(time) = automation.expires {
+        add("Expires:", &local_time(time));
+    }
+    lines
+}
+
+fn local_time(seconds: i64) -> String {
+    let time = time::OffsetDateTime::from_unix_timestamp(seconds).ok();
+    let text = time.and_then(|time| {
+        time.format(&time::format_description::well_known::Rfc3339)
+            .ok()
+    });
+    local_text(&text.unwrap_or_default())
 }
 
 fn row(release: &Release, failed: &[u64]) -> Vec<String> {
@@ -129,7 +219,11 @@ pub(super) async fn rollback(context: &Context, matches: &Matches) -> Result<(),
 }
 
 /// An older manager would ignore the flag.
-async fn require(context: &Context, capability: Capability, refusal: &str) -> Result<(), CliError> {
+pub(super) async fn require(
+    context: &Context,
+    capability: Capability,
+    refusal: &str,
+) -> Result<(), CliError> {
     let nodes: Vec<Node> = get(&context.client, "/nodes").await?;
     let is_older = |node: &Node| node.manager_status.is_some() && node.lacks(capability);
     if nodes.iter().any(is_older) {

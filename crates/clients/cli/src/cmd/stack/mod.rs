@@ -9,6 +9,8 @@ mod digests;
 mod dry_run;
 mod effects;
 mod files;
+mod git;
+mod git_deployment;
 mod history;
 mod list;
 mod logs;
@@ -22,9 +24,11 @@ mod released_labels;
 mod remove;
 mod running_dialect;
 mod services;
+mod sops;
 mod stack_text;
 mod volumes;
 
+pub use git_deployment::GitDeployment;
 use serde_json::json;
 pub use stack_text::StackText;
 
@@ -52,11 +56,16 @@ pub(super) const COMMANDS: &[Command] = &[
 --dialect string=auto
 --dry-run
 --env-file list
+--expires string
 --files string
+--git string
+--git-host-key string
+--git-secret string
 -m, --message string
 --notify
 --profile list
 --queue
+--sops
 --wait-timeout duration=5m0s",
         |c, m| Box::pin(deploy::run(c, m)),
     ),
@@ -100,6 +109,60 @@ pub(super) const COMMANDS: &[Command] = &[
         Arity::Between(1, 2),
         "--data\n-d, --detach\n--keep-secrets\n-m, --message string\n--notify\n-q, --quiet\n--wait-timeout duration",
         |c, m| Box::pin(history::rollback(c, m)),
+    ),
+    command(
+        "stack sync",
+        &[],
+        "[OPTIONS] STACK",
+        "Deploy a stack's Git branch now",
+        Arity::Exactly(1),
+        "-d, --detach\n-q, --quiet",
+        |c, m| Box::pin(git::sync(c, m)),
+    ),
+    command(
+        "stack pause",
+        &[],
+        "STACK",
+        "Stop deploying a stack's new commits and images",
+        Arity::Exactly(1),
+        "",
+        |c, m| Box::pin(git::switch(c, m, "pause")),
+    ),
+    command(
+        "stack resume",
+        &[],
+        "STACK",
+        "Deploy a stack's new commits and images again",
+        Arity::Exactly(1),
+        "",
+        |c, m| Box::pin(git::switch(c, m, "resume")),
+    ),
+    command(
+        "stack disconnect",
+        &[],
+        "STACK",
+        "Stop following a stack's Git repository",
+        Arity::Exactly(1),
+        "",
+        |c, m| Box::pin(git::disconnect(c, m)),
+    ),
+    command(
+        "stack webhook",
+        &[],
+        "[OPTIONS] STACK",
+        "Print the path and the secret of a stack's webhook",
+        Arity::Exactly(1),
+        "--rotate",
+        |c, m| Box::pin(git::webhook(c, m)),
+    ),
+    command(
+        "stack key",
+        &[],
+        "STACK",
+        "Print the public key for a stack's SOPS files",
+        Arity::Exactly(1),
+        "",
+        |c, m| Box::pin(git::key(c, m)),
     ),
     command(
         "stack ls",
@@ -164,11 +227,14 @@ fn of_stack(name: &str) -> String {
     json!({"label": {format!("{NAMESPACE_LABEL}={name}"): true}}).to_string()
 }
 
+/// The values of a flag that can be repeated, or have a list with commas.
+fn flag_values(matches: &Matches, flag: &str) -> Vec<String> {
+    let lists = matches.list(flag).iter().flat_map(|list| list.split(','));
+    lists.map(str::to_owned).collect()
+}
+
 fn load_options(matches: &Matches) -> Result<LoadOptions, CliError> {
-    let texts = |flag: &str| -> Vec<String> {
-        let lists = matches.list(flag).iter().flat_map(|list| list.split(','));
-        lists.map(str::to_owned).collect()
-    };
+    let texts = |flag: &str| flag_values(matches, flag);
     let mut files = texts("compose-file");
     if files.is_empty() && crate::program::is_skep() {
         files = default_files(&crate::caller::working_dir()?, &texts("env-file"))?;
@@ -188,6 +254,7 @@ fn load_options(matches: &Matches) -> Result<LoadOptions, CliError> {
         variables: String::new(),
         is_shown: false,
         builds: false,
+        sops_keys: None,
     })
 }
 

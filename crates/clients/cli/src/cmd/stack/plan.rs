@@ -8,6 +8,7 @@ use skep_client::{escape, url};
 
 use super::digests::Digests;
 use super::remove::{list, sorted};
+use super::services::follows_image;
 use super::{differences, of_stack, prune, volumes};
 use crate::cmd::objects::text;
 use crate::cmd::service::image_digest::running_image;
@@ -116,6 +117,7 @@ pub(super) async fn changes(
                 if let Some(Some((pinned, _))) = digests.get(named)
                     && service["Spec"]["Labels"][IMAGE_LABEL] == named
                     && *pinned != runs
+                    && !follows_image(spec)
                     && (always_resolves
                         || service["ImageDigest"].is_string()
                             && replaces_tasks(&service["Spec"], spec, &ids))

@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures::future::try_join_all;
 use serde_json::Value;
 use skep_objects::api::task::Task;
+use skep_objects::capabilities::Capability;
+use skep_objects::go_duration::parse_with_days;
 use skep_objects::release::{
     Accepted, Dependencies, Options, ReleaseRequest, ServiceRequest, StackRequest,
 };
@@ -35,6 +37,21 @@ pub(super) fn timeout_seconds(matches: &Matches) -> Option<u32> {
     )
 }
 
+/// `--expires`, if it is given.
+pub(super) fn expires_seconds(matches: &Matches) -> Result<Option<u32>, CliError> {
+    let parse = |text: &str| {
+        let seconds =
+            parse_with_days(text).and_then(|lifetime| u32::try_from(lifetime.as_secs()).ok());
+        seconds.filter(|seconds| *seconds > 0).ok_or_else(|| {
+            CliError::bad_flag(text, "--expires", "must be a duration such as 7d or 12h")
+        })
+    };
+    matches
+        .given("expires")
+        .then(|| parse(matches.text("expires")))
+        .transpose()
+}
+
 /// Fails if the leader would refuse any part. Returns false if the services have to be updated one by one.
 pub(super) async fn check(
     context: &Context,
@@ -45,6 +62,7 @@ pub(super) async fn check(
     project: &Prepared,
 ) -> Result<bool, CliError> {
     let flags = [
+        ("--expires", options.expires_seconds.is_some()),
         ("--queue", options.queue),
         ("--notify", options.notify),
         ("--message", !options.origin.message.is_empty()),
@@ -56,6 +74,15 @@ pub(super) async fn check(
         return Err(CliError::new(format!(
             "{flag} needs a newer skep on all managers"
         )));
+    }
+    if options.expires_seconds.is_some() {
+        // An older manager would ignore the field.
+        super::history::require(
+            context,
+            Capability::Automation,
+            "--expires needs a newer skep on all managers",
+        )
+        .await?;
     }
     let services = stack.services.iter().map(|wanted| {
         let mut spec = wanted.clone();

@@ -32,7 +32,11 @@ pub(super) async fn remove(context: &Context, stack: &str) -> Result<(), CliErro
     let secrets = list(context, "/secrets", &filter).await?;
     let configs = list(context, "/configs", &filter).await?;
     let networks = list(context, "/networks", &filter).await?;
-    if [&services, &secrets, &configs, &networks]
+    // A stack whose first commit has failed has nothing else.
+    let has_followed_git = crate::program::is_skep() && super::git::forget(context, stack).await?;
+    if has_followed_git {
+        context.report(&format!("Disconnecting stack {stack} from Git"));
+    } else if [&services, &secrets, &configs, &networks]
         .iter()
         .all(|objects| objects.is_empty())
     {

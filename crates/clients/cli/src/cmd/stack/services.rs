@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use skep_objects::service_image::BUILT_IMAGE;
+use skep_objects::FOLLOW_LABEL;
+use skep_objects::service_image::{BUILT_IMAGE, KEEP_IMAGE};
 
 use super::digests::Digests;
 use super::{dependencies, files};
@@ -22,6 +23,8 @@ pub(super) enum ImageResolution {
     Always,
     Changed,
     Never,
+    /// Like `Changed`, and the manager does not look an unchanged name up either.
+    KeepUnchanged,
 }
 
 impl ImageResolution {
@@ -149,9 +152,15 @@ impl Deployment<'_> {
         let image = &text(&spec, "/TaskTemplate/ContainerSpec/Image").to_owned();
         let auth = service_auth_header(self.context, image, self.with_auth)?;
         let unchanged = known.filter(|it| it["Spec"]["Labels"][IMAGE_LABEL] == *image);
-        let looks_up = self.resolve == ImageResolution::Always
-            || self.is_built(image)
-            || (self.resolve == ImageResolution::Changed && unchanged.is_none());
+        let keeps = unchanged.is_some()
+            && !self.is_built(image)
+            && (self.resolve == ImageResolution::KeepUnchanged || follows_image(&spec));
+        let looks_up = self.is_built(image)
+            || match self.resolve {
+                ImageResolution::Always => !keeps,
+                ImageResolution::Changed | ImageResolution::KeepUnchanged => unchanged.is_none(),
+                ImageResolution::Never => false,
+            };
         let is_unresolved = looks_up && !self.pin(&mut spec, image, &auth).await;
         // A registry that does not answer is no reason to replace tasks.
         if let Some(service) =
@@ -167,7 +176,11 @@ impl Deployment<'_> {
             None if !looks_up => put_image(&mut spec, &tagged(image)),
             None => {}
         }
-        let headers = self.headers(&auth, image, looks_up).into_iter();
+        // Of two headers with one name, the later one counts.
+        let headers = self
+            .headers(&auth, image, looks_up)
+            .into_iter()
+            .chain(keeps.then_some(KEEP_IMAGE));
         Ok(Prepared {
             spec,
             headers: headers
@@ -217,6 +230,13 @@ impl Deployment<'_> {
     fn is_built(&self, image: &str) -> bool {
         self.built.contains_key(&tagged(image))
     }
+}
+
+/// Such a service may run a newer version than its file names, and must not return to that.
+pub(super) fn follows_image(spec: &Value) -> bool {
+    spec["Labels"][FOLLOW_LABEL]
+        .as_str()
+        .is_some_and(|rule| !rule.is_empty())
 }
 
 /// The running service with this spec's name.

@@ -1,5 +1,6 @@
 //! Converts `env_file` and `environment` of a service.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde_json::{Map, Value};
@@ -24,7 +25,7 @@ pub(super) fn environment_of(
     };
     let mut all = Vec::new();
     for file in service["env_file"].as_array().into_iter().flatten() {
-        all = env_file(file, all, &lookup, &variables.budget)?;
+        all = env_file(file, all, &lookup, variables)?;
     }
     all.extend(own.iter().map(|(key, value)| match value {
         Value::Null => key.clone(),
@@ -64,10 +65,29 @@ fn env_file(
     file: &Value,
     mut known: Vec<String>,
     lookup: Lookup<'_>,
-    budget: &Budget,
+    variables: &Variables,
 ) -> Result<Vec<String>, CliError> {
+    let budget = &variables.budget;
     let path = file["path"].as_str().unwrap_or_default().to_owned();
     if file["required"] == false && !caller::has_file(&path) {
+        return Ok(known);
+    }
+    if let Some((decryption, content)) = variables.encrypted_file(path.as_ref()) {
+        let path = std::path::absolute(&path)?;
+        let plain = decryption.decrypt(&path, &content)?;
+        let values = decrypted_variables(&plain, file["format"] == "raw", budget);
+        // The parser's own error would quote a value.
+        let values = values.ok_or_else(|| {
+            CliError::new(format!(
+                "{} is not a valid env file after its decryption",
+                path.display()
+            ))
+        })?;
+        known.extend(
+            values
+                .into_iter()
+                .map(|(name, value)| format!("{name}={}", decryption.hide(&path, &name, value))),
+        );
         return Ok(known);
     }
     match file["format"].as_str() {
@@ -82,7 +102,15 @@ fn env_file(
         None | Some("") => {
             let before = |name: &str| {
                 let mut pairs = known.iter().rev().filter_map(|entry| entry.split_once('='));
-                Some(pairs.find(|(key, _)| *key == name)?.1.to_owned())
+                let (_, value) = pairs.find(|(key, _)| *key == name)?;
+                if let Some(decryption) = variables
+                    .decryption
+                    .as_ref()
+                    .filter(|decryption| decryption.secret(value).is_some())
+                {
+                    decryption.note_misuse(name);
+                }
+                Some(value.to_owned())
             };
             let outer = |name: &str| lookup(name).or_else(|| before(name));
             let all = dotenv::read(Path::new(&path), &outer, budget)?;
@@ -95,4 +123,27 @@ fn env_file(
         }
     }
     Ok(known)
+}
+
+/// Reads them as if the file had never been encrypted.
+fn decrypted_variables(
+    plain: &[u8],
+    is_raw: bool,
+    budget: &Budget,
+) -> Option<BTreeMap<String, String>> {
+    let text = str::from_utf8(plain).ok()?;
+    if !is_raw {
+        return dotenv::parse(text, &|_| None, budget).ok();
+    }
+    budget.spend(text.len()).ok()?;
+    let lines = text
+        .lines()
+        .map(str::trim_start)
+        .filter(|line| !line.is_empty() && !line.starts_with('#'));
+    lines
+        .map(|line| {
+            line.split_once('=')
+                .map(|(name, value)| (name.to_owned(), value.to_owned()))
+        })
+        .collect()
 }

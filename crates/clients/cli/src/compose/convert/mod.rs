@@ -18,7 +18,7 @@ use self::cluster_volumes::cluster_volumes;
 pub(super) use self::container::host_pairs;
 pub(super) use self::environment::environment_map;
 pub(super) use self::files::content as object_content;
-use self::files::files;
+use self::files::{files, variable_secrets};
 use self::networks::networks;
 use super::depends::{Condition, conditions, order};
 use super::dialect::Dialect;
@@ -184,6 +184,10 @@ pub(crate) fn convert(loaded: &StackFile, stack: &str) -> Result<Stack, CliError
             converted.waits.insert(parts.dns_name(&name), waits);
         }
     }
+    parts.variables.refuse_encrypted()?;
+    converted
+        .secrets
+        .extend(variable_secrets(&parts, &converted.services));
     converted.project_dir = (!crate::caller::is_hidden()).then(|| loaded.dir.clone());
     converted.built_images.clone_from(&loaded.built_images);
     converted.is_for_compose = loaded.is_for_compose;

@@ -5,12 +5,14 @@ mod project;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use serde_json::{Map, Value, json};
 
 use self::checks::{check_same_version, check_services};
 pub(crate) use self::project::{NETWORK_MODE, Project};
 use super::builds::{self, Build};
+use super::decryption::Decryption;
 use super::dialect::Dialect;
 use super::dotenv::Variables;
 use super::interpolate::interpolate;
@@ -53,6 +55,8 @@ pub(crate) struct LoadOptions {
     pub is_shown: bool,
     /// Whether `build` keys are used instead of ignored.
     pub builds: bool,
+    /// Decrypt the files that SOPS has encrypted.
+    pub sops_keys: Option<skep_sops::Keys>,
 }
 
 /// A stack file after merging and validation, with all short forms expanded.
@@ -103,7 +107,10 @@ fn load_as(
         is_shown: options.is_shown,
         builds: options.builds,
     };
-    let mut file = loader.merged(sources, &dir, &variables, &mut Vec::new())?;
+    let merged = loader.merged(sources, &dir, &variables, &mut Vec::new());
+    // Such a variable counts as missing, which may be the cause of another error.
+    variables.refuse_encrypted()?;
+    let mut file = merged?;
     let mut warnings: Vec<String> = variables
         .unset()
         .iter()
@@ -203,10 +210,18 @@ fn variables(
     dir: &Path,
     budget: Budget,
 ) -> Result<Variables, CliError> {
+    let stack = options.stack.as_deref().unwrap_or_default();
+    let decryption = options
+        .sops_keys
+        .clone()
+        .map(|keys| Arc::new(Decryption::new(keys, stack, dir)));
     if let Dialect::Docker { .. } = dialect {
-        return Variables::for_docker_format(budget).with_given(&options.variables);
+        return Variables::for_docker_format(budget)
+            .with_decryption(decryption)
+            .with_given(&options.variables);
     }
-    let variables = Variables::for_specification(options.stack.clone(), budget);
+    let variables =
+        Variables::for_specification(options.stack.clone(), budget).with_decryption(decryption);
     let mut variables = variables.with_given(&options.variables)?;
     if !options.variables.trim().is_empty() {
         return Ok(variables);

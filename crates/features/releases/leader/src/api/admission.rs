@@ -4,6 +4,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use skep_api::upload::Upload;
 use skep_api::{ApiError, Call, ChangeKind, Result, ServiceChange, ask};
 use skep_objects::api::{decode::from_value, service::ServiceSpec};
+use skep_objects::automation::DEPLOYER_HEADER;
 use skep_objects::convert::{network, secret};
 use skep_objects::release::{Dependencies, ReleaseRequest, ServiceRequest};
 use skep_objects::service_image::IMAGE_CHANGES;
@@ -81,6 +82,9 @@ async fn admit(
     let mut request = http::Request::builder();
     for (header, value) in service.headers {
         request = request.header(header, value);
+    }
+    if let Some(name) = call.headers().get(DEPLOYER_HEADER) {
+        request = request.header(DEPLOYER_HEADER, name);
     }
     let request = request.body(Upload::read_before(Default::default()));
     let own = Call {

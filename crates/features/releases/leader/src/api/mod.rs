@@ -1,13 +1,15 @@
 //! Registers the feature, with its routes.
 
 mod admission;
+mod deployer;
 
 use std::sync::Arc;
 
 use serde::de::DeserializeOwned;
 use skep_api::Role::{Operator, Viewer};
 use skep_api::{
-    ApiError, Call, ChangeKind, Feature, Program, Response, Result, Route, Setup, call, task_output,
+    ApiError, Call, ChangeKind, Feature, Program, Response, Result, Route, ServiceChange, Setup,
+    call, task_output,
 };
 use skep_async_trait::async_trait;
 use skep_objects::capabilities::Capability;
@@ -19,6 +21,7 @@ use skep_rpc::skep_v1::releases_client::ReleasesClient;
 use skep_store::records::Record as _;
 use tonic::{Code, Status};
 
+pub use self::deployer::DeployerFeature;
 use crate::event_loop::TaskOutput;
 use crate::history;
 use crate::messages::{Action, Deployment, Query, Submission};
@@ -90,6 +93,7 @@ const ROUTES: &[Route] = &[
 #[derive(Debug)]
 pub struct ReleasesFeature;
 
+#[async_trait]
 impl Feature for ReleasesFeature {
     fn routes(&self) -> &'static [Route] {
         ROUTES
@@ -97,6 +101,10 @@ impl Feature for ReleasesFeature {
 
     fn register(&self, setup: &mut Setup) {
         setup.add_leader(Releases::new(setup.program.clone(), setup.program.clone()));
+    }
+
+    async fn admit_service(&self, call: &Call, change: &mut ServiceChange) -> Result<()> {
+        deployer::check_repository(call, change)
     }
 }
 
@@ -112,7 +120,7 @@ async fn deploy(mut call: Call, stack: &str) -> Result<Response> {
     call.audit(format!("deployed the stack {stack}"));
     require_support(&call, Capability::Releases)?;
     let (deployment, warnings) = admission::services(&call, ChangeKind::Release, request).await?;
-    require_backups(&call, &deployment)?;
+    require_features(&call, &deployment)?;
     submit(&call, stack, Action::Deploy(deployment), warnings).await
 }
 
@@ -121,12 +129,23 @@ async fn check(mut call: Call, stack: &str) -> Result<Response> {
     require_support(&call, Capability::Releases)?;
     let objects = admission::new_objects(&mut request)?;
     let (deployment, warnings) = admission::services(&call, ChangeKind::Check, request).await?;
-    require_backups(&call, &deployment)?;
+    require_features(&call, &deployment)?;
     submit(&call, stack, Action::Check(deployment, objects), warnings).await
 }
 
-/// An older leader would deploy without the backup. With status 501 the client would do so itself.
-fn require_backups(call: &Call, deployment: &Deployment) -> Result<()> {
+/// Any manager may become the leader, and an older one would follow nothing, remove no preview, and trust a deployer.
+pub fn require_automation(call: &Call) -> Result<()> {
+    require_support(call, Capability::Automation).map_err(|error| match error.status {
+        http::StatusCode::NOT_IMPLEMENTED => ApiError::invalid(error.message),
+        _ => error,
+    })
+}
+
+/// An older leader would deploy without the backup or the expiry. With status 501 the client would do so itself.
+fn require_features(call: &Call, deployment: &Deployment) -> Result<()> {
+    if deployment.options.expires_seconds.is_some() {
+        require_automation(call)?;
+    }
     let mut containers = deployment
         .services
         .iter()
@@ -154,6 +173,14 @@ async fn roll_back(mut call: Call, stack: &str) -> Result<Response> {
 async fn survey(mut call: Call, stack: &str) -> Result<Response> {
     let request = call.json().await?;
     require_support(&call, Capability::Stacks)?;
+    if deployer::key_name(&call).is_some() {
+        // A search would tell it which paths the nodes have.
+        let stored = stacks::stored(&call.api.swarm.view()?, stack).map_err(internal)?;
+        return call::ok(&Survey {
+            stack: stored.unwrap_or_default(),
+            ..Survey::default()
+        });
+    }
     call::ok(&send::<Survey>(&call, stack, Action::Survey(request)).await?)
 }
 
@@ -179,6 +206,8 @@ fn require_support(call: &Call, capability: Capability) -> Result<()> {
                 "releases of stacks"
             } else if capability == Capability::Recovery {
                 "backups before releases"
+            } else if capability == Capability::Automation {
+                "stacks that follow Git or images, previews and deployers"
             } else {
                 "records of stacks"
             }
@@ -198,9 +227,14 @@ async fn submit(
 }
 
 async fn send<T: DeserializeOwned>(call: &Call, stack: &str, action: Action) -> Result<T> {
+    let deployer = deployer::key_name(call);
+    if deployer.is_some() {
+        require_automation(call)?;
+    }
     let text = serde_json::to_vec(&Submission {
         stack: stack.to_owned(),
         action,
+        deployer,
     })
     .map_err(internal)?;
     let answer = ReleasesClient::new(call.api.leader()?).submit(text).await;
@@ -281,7 +315,8 @@ fn internal(error: impl std::fmt::Display) -> ApiError {
     ApiError::internal(error.to_string())
 }
 
-fn explain(status: Status) -> ApiError {
+/// The error of a call to the leader.
+pub fn explain(status: Status) -> ApiError {
     let message = status.message().to_owned();
     match status.code() {
         Code::Unimplemented if message.is_empty() => {

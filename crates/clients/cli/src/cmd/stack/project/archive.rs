@@ -235,7 +235,7 @@ fn about(path: &Path, error: &io::Error) -> io::Error {
     io::Error::other(format!("{}: {}", path.display(), io_text(error)))
 }
 
-fn digest_of(path: &Path, meta: &Metadata) -> io::Result<String> {
+pub(in crate::cmd::stack) fn digest_of(path: &Path, meta: &Metadata) -> io::Result<String> {
     if meta.is_dir() {
         Ok(String::new())
     } else if meta.is_symlink() {

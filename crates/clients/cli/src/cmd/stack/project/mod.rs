@@ -18,7 +18,7 @@ use serde_json::Value;
 use skep_objects::api::node::Node;
 use skep_objects::stack::{self, Dialect, Files};
 
-pub(super) use self::archive::{LargeFiles, remove_unused_images};
+pub(super) use self::archive::{LargeFiles, digest_of, remove_unused_images};
 use self::draft::Draft;
 use super::record;
 use crate::cmd::typed::get;
