@@ -84,6 +84,7 @@ export function automationCard(stack) {
     facts([
       ["Repository", git && h("code", null, git.Source.Address)],
       ["Last commit", git?.Attempt && lastCommit(stack, git.Attempt)],
+      ["Warnings", git?.Attempt?.Warnings.length > 0 && git.Attempt.Warnings.map(warningLine)],
       ["Deploying", git?.Deploying && h("code", null, shortId(git.Deploying))],
       ["Last check", git?.Check && [timeElement(git.Check.Time * 1000), errorLine(git.Check.Error)]],
       ["Images", images.length > 0 && images.map(followedImage)],
@@ -103,6 +104,9 @@ export function automationCard(stack) {
 
 /** @param {string} error */
 const errorLine = (error) => error && h("p", { class: "error" }, error.split("\n")[0]);
+
+/** @param {string} warning */
+const warningLine = (warning) => h("p", null, warning);
 
 /** @param {{ Service: string, Rule: string, State: string }} image */
 const followedImage = ({ Service, Rule, State }) => h("p", { key: Service }, `${Service} follows ${Rule}: ${State}`);

@@ -92,6 +92,8 @@ struct Deployer<'a> {
     client: &'a Client,
     name: &'a str,
     stack: &'a str,
+    /// The request would create or change a secret or a config.
+    writes_file: bool,
 }
 
 /// The services of the stack.
@@ -110,10 +112,13 @@ pub(crate) async fn admit(
         .stack
         .as_deref()
         .ok_or_else(|| Refusal::new(StatusCode::FORBIDDEN, "the key has no stack"))?;
+    let writes_file =
+        request.method() == Method::POST && ["secrets", "configs"].contains(&path.first());
     Deployer {
         client,
         name: &identity.name,
         stack,
+        writes_file,
     }
     .admit(path, request)
     .await
@@ -242,9 +247,12 @@ impl Deployer<'_> {
 
     fn denied(&self) -> Refusal {
         let Self { name, stack, .. } = self;
-        let message = format!(
+        let mut message = format!(
             "permission denied: {name} has the deployer role, which can read stack {stack} and change only the tags and digests of its images"
         );
+        if self.writes_file {
+            message += ". A secret, a config or a mounted file differs from the deployed one, in its content or its permissions";
+        }
         Refusal::new(StatusCode::FORBIDDEN, message)
     }
 }

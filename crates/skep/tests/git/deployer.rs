@@ -127,3 +127,43 @@ fn a_deployer_changes_only_the_images_of_its_stack() {
     }
     assert_eq!(spec(), before);
 }
+
+#[test]
+fn a_deployer_deploys_from_another_checkout_only_with_the_same_files() {
+    let site = Cluster::standard()
+        .daemon_flag("--dashboard=:8443")
+        .with_busybox(PROGRAM)
+        .unwrap();
+    let manager = &site.cluster.hosts[0];
+    let [first, _] = ["1", "2"].map(|tag| publish(&site, &format!("app:{tag}"), tag));
+    let mut web = versioned(&first.replace("app:1", "app:${TAG:-1}"));
+    web["volumes"] = json!(["./conf:/conf:ro"]);
+    write_stack(manager, &json!({"services": {"web": web}}));
+    let deploy = "stack deploy --detach=false -c stack.yml shop";
+    sh(
+        manager,
+        &format!("mkdir conf; echo one >conf/a; skep {deploy} --files copy; cp -r . ../ci"),
+    )
+    .ok();
+    let key = checked::skep(
+        manager,
+        "dashboard key create --role deployer --stack shop ci",
+    );
+    served_address(manager);
+    let in_ci = |script: &str, flags: &str| {
+        let line = format!(
+            "cd ../ci; {script}; TAG=2 DOCKER_CUSTOM_HEADERS='Authorization=Bearer {key}' skep -H tcp://{}:8443 --tls --tlscacert= {deploy} {flags}",
+            manager.address
+        );
+        sh(manager, &line)
+    };
+    in_ci("true", "").ok();
+    assert_has(
+        &in_ci("true", "--files in-place").refused(),
+        "cannot change --files",
+    );
+    assert_has(
+        &in_ci("echo two >conf/a", "").refused(),
+        "a mounted file differs",
+    );
+}

@@ -17,12 +17,11 @@ fn a_preview_is_removed_with_only_the_volumes_that_it_has_created() {
         "image": site.image,
         "command": ["sleep", "1000"],
         "stop_signal": "KILL",
-        "volumes": ["own:/own", "earlier:/earlier", "shared:/shared", "copies:/copies"],
+        "volumes": ["own:/own", "earlier:/earlier", "shared:/shared", "copies:/copies", "lent:/lent"],
         "deploy": {"placement": {"constraints": [format!("node.hostname=={}", worker.name)]}, "update_config": {"monitor": "100ms"}},
     });
     let replicated = json!({"driver": "skep", "driver_opts": {"copies": "2", "size": "64m"}});
-    let volumes =
-        json!({"copies": replicated, "own": {}, "earlier": {}, "shared": {"external": true}});
+    let volumes = json!({"copies": replicated, "own": {}, "lent": {}, "earlier": {}, "shared": {"external": true}});
     write_stack(
         manager,
         &json!({"services": {"web": web}, "volumes": volumes}),
@@ -47,13 +46,21 @@ fn a_preview_is_removed_with_only_the_volumes_that_it_has_created() {
         &checked::skep(manager, "volume ls -q -f driver=skep"),
         "pr_copies",
     );
+    checked::skep(
+        manager,
+        &format!(
+            "service create -d --name guest --replicas 0 --mount src=pr_lent,dst=/lent {}",
+            site.image
+        ),
+    );
+    checked::skep(manager, "service rm guest");
     deploy("--expires 5s pr").ok();
     eventually(
         "only the other stack and the older volumes are left",
         || {
             let left = sh(manager, "skep service ls --format {{.Name}}; skep network ls --format {{.Name}} | grep _default").stdout
             + &checked::skep(worker, "volume ls -q -f driver=local");
-            let wanted = "prod_web\nprod_default\npr_earlier\nprod_earlier\nprod_own\nshared";
+            let wanted = "prod_web\nprod_default\npr_earlier\npr_lent\nprod_earlier\nprod_lent\nprod_own\nshared";
             (left == wanted).then_some(()).ok_or(left)
         },
     );

@@ -298,3 +298,52 @@ fn files_are_copied_and_an_unchanged_image_keeps_its_digest() {
         "changes nothing",
     );
 }
+
+#[test]
+fn a_new_leader_builds_only_the_changed_image_and_the_history_keeps_warnings() {
+    let mut forge = Forge::start();
+    let repository = forge.shop(false);
+    let db = json!({"build": "../db", "command": ["sleep", "1000"], "environment": {"PASSWORD": "${PASSWORD}"}});
+    let files = [
+        (
+            "deploy/compose.yaml",
+            &*json!({"services": {"web": web(), "db": db}}).to_string(),
+        ),
+        (
+            "db/Dockerfile",
+            &format!(
+                "FROM {}\nRUN head -c 9 /dev/urandom >/built",
+                forge.site.image
+            ),
+        ),
+    ];
+    repository.push("Add a database", &files).unwrap();
+    checked::skep(
+        forge.manager(),
+        &format!("stack deploy --git {}#main:deploy shop", repository.https),
+    );
+    let history = |forge: &Forge| checked::skep(forge.manager(), "stack history shop");
+    assert_has(
+        &history(&forge),
+        "Warning:     The \"PASSWORD\" variable is not set",
+    );
+    let database = |forge: &Forge| checked::skep(forge.manager(), "service ps -q shop_db");
+    let tasks = database(&forge);
+    forge.add_webhook(&repository);
+
+    crate::operations::change_leader(&mut forge.site.cluster);
+    let second = repository
+        .push("Say two", &[("app/index.html", "two")])
+        .unwrap();
+    forge.await_outcome(&second, "deployed");
+    assert_eq!(database(&forge), tasks);
+
+    repository
+        .push(
+            "Drop the database",
+            &[("deploy/compose.yaml", &stack_file(&web()))],
+        )
+        .unwrap();
+    checked::skep(forge.manager(), "stack sync shop");
+    assert_has(&history(&forge), "service shop_db is not in the stack file");
+}

@@ -159,6 +159,8 @@ fn secrets_in_a_repository_reach_only_the_tasks_and_can_be_rotated() {
     await_values("shop", "hidden-2 hidden-key");
     let same_value = sealed("prod.env", "PASSWORD=hidden-2\n", &key);
     assert_has(&sync("prod.env", &same_value).ok(), "changes nothing");
+    let cut_short = sealed("prod.env", "PASSWORD=hidden-$word\n", &key);
+    assert_has(&sync("prod.env", &cut_short).refused(), "in single quotes");
     let of_another_stack = sealed(
         "prod.env",
         "PASSWORD=hidden-3\n",

@@ -12,6 +12,8 @@ pub const DEPLOYER_HEADER: &str = "x-skep-deployer";
 /// The headers with which GitHub, Gitea and GitLab prove that they know a webhook's secret.
 pub const WEBHOOK_HEADERS: [&str; 3] =
     ["x-hub-signature-256", "x-gitea-signature", "x-gitlab-token"];
+/// The lines of a deployment's output that are stored with its commit begin with this.
+pub const WARNING_PREFIX: &str = "WARNING: ";
 /// The length of a commit's id in releases and messages.
 const SHORT_ID_LENGTH: usize = 12;
 
@@ -105,6 +107,8 @@ pub struct Attempt {
     pub outcome: Outcome,
     pub release: Option<u64>,
     pub error: String,
+    /// Nobody watches the output of a push.
+    pub warnings: Vec<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -26,7 +26,7 @@ const FLAGS: [(&str, &str); 12] = [
     ("target", "target"),
 ];
 
-#[derive(PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Build {
     pub image: String,
     /// Its further names.

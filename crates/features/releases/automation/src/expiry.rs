@@ -152,6 +152,9 @@ impl Remover<'_> {
                 .into_iter()
                 .find_map(|key| object[key].as_str())
                 .unwrap_or_default();
+            if kind == "volumes" && self.preview.spares(id) {
+                continue;
+            }
             match in_time(
                 self.client
                     .delete(&format!("{engine}/{kind}/{}", escape(id))),

@@ -1,6 +1,6 @@
 //! Starts and renews the lifetime of a preview, and marks the volumes that it creates.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use skep_manager::local_data::NodeVolume;
@@ -13,11 +13,11 @@ use skep_store::records::{Json, NamedRecord, Record};
 use skep_store::{Tx, TxError, View};
 
 use crate::records::{Progress, Result};
-use crate::specs::services_of;
+use crate::specs::{self, services_of};
 use crate::triggers::{record_name, record_of};
 
 /// A stack that is removed when its time ends. The record stays until its volumes are gone too.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Preview {
     pub stack: String,
     /// The value of [`PREVIEW_LABEL`] on its volumes, which is the proof that it has created them.
@@ -27,6 +27,8 @@ pub struct Preview {
     pub expires: i64,
     /// For each volume that it has mounted, whether that existed before.
     existed: BTreeMap<String, bool>,
+    /// Those of its volumes that a service of anything else has mounted. They may have that service's data, so they stay.
+    shared: BTreeSet<String>,
 }
 
 impl Record for Preview {
@@ -41,6 +43,33 @@ impl NamedRecord for Preview {
 }
 
 impl Preview {
+    /// Notes which of its volumes the spec of another stack or service mounts. Returns whether any of those is new.
+    fn share_with(&mut self, spec: &ServiceSpec) -> bool {
+        if specs::stack(Some(spec)) == Some(&self.stack) {
+            return false;
+        }
+        let mut is_changed = false;
+        for mount in spec
+            .container_spec()
+            .into_iter()
+            .flat_map(|container| &container.mounts)
+        {
+            if self
+                .existed
+                .keys()
+                .any(|own| may_be_same(own, &mount.source))
+            {
+                is_changed |= self.shared.insert(mount.source.clone());
+            }
+        }
+        is_changed
+    }
+
+    /// Whether a volume that it has created outlives it.
+    pub fn spares(&self, volume: &str) -> bool {
+        self.shared.iter().any(|shared| may_be_same(shared, volume))
+    }
+
     /// A local volume gets a mount's labels only when it is created, but a replicated one always. So a mount of an
     /// existing volume gets no label.
     fn mark_volumes(&mut self, view: &View, spec: &mut ServiceSpec) -> Result<()> {
@@ -69,6 +98,33 @@ impl Preview {
         }
         Ok(())
     }
+}
+
+/// Whether two sources of mounts can name one volume. Of a template, only the text before its first placeholder is known.
+fn may_be_same(one: &str, other: &str) -> bool {
+    let can_become = |template: &str, name: &str| {
+        template
+            .split_once("{{")
+            .is_some_and(|(start, _)| name.starts_with(start))
+    };
+    one == other || can_become(one, other) || can_become(other, one)
+}
+
+/// Takes the volumes that this service mounts from the previews that have created them.
+pub(crate) fn note_mounts(tx: &mut Tx, spec: &ServiceSpec) -> Result<()> {
+    if spec
+        .container_spec()
+        .is_none_or(|container| container.mounts.is_empty())
+    {
+        return Ok(());
+    }
+    // A record that cannot be read removes nothing.
+    for mut preview in Vec::from_iter(Preview::all(tx).flatten()) {
+        if preview.share_with(spec) {
+            preview.put(tx)?;
+        }
+    }
+    Ok(())
 }
 
 pub fn refuse_permanent(view: &View, stack: &str) -> Result<()> {
@@ -111,19 +167,19 @@ pub(crate) fn renew<'a>(
         return Ok(None);
     };
     refuse_permanent(tx, stack)?;
-    let (id, existed) = stored.map_or_else(
-        || (new_id(), BTreeMap::new()),
-        |preview| (preview.id, preview.existed),
-    );
-    let mut preview = Preview {
+    let mut preview = stored.unwrap_or_else(|| Preview {
         stack: stack.to_owned(),
-        id,
-        lifetime_seconds,
-        expires: tx.now().seconds + i64::from(lifetime_seconds),
-        existed,
-    };
+        id: new_id(),
+        ..Preview::default()
+    });
+    preview.lifetime_seconds = lifetime_seconds;
+    preview.expires = tx.now().seconds + i64::from(lifetime_seconds);
     for spec in specs {
         preview.mark_volumes(tx, spec)?;
+    }
+    // Another service may mount a volume that does not exist yet.
+    for spec in tx.services().filter_map(|service| service.spec.as_ref()) {
+        preview.share_with(spec);
     }
     preview.put(tx)?;
     let lifetime = skep_objects::go_duration::print(i64::from(lifetime_seconds) * 1_000_000_000);

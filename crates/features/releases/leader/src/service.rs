@@ -73,11 +73,13 @@ impl WriteHooks for Releases {
         id: &str,
         old: Option<&Service>,
     ) -> Result<(), ControlError> {
-        let stack = tx
-            .service(id)
-            .and_then(|service| specs::stack(service.spec.as_ref()).map(str::to_owned));
-        match stack {
-            Some(stack) if old.is_none() => preview::note_new_service(tx, &stack),
+        let service = tx.service(id).cloned();
+        let Some(spec) = service.as_ref().and_then(|service| service.spec.as_ref()) else {
+            return Ok(());
+        };
+        preview::note_mounts(tx, spec)?;
+        match specs::stack(Some(spec)) {
+            Some(stack) if old.is_none() => preview::note_new_service(tx, stack),
             _ => Ok(()),
         }
     }

@@ -135,6 +135,7 @@ pub(crate) fn note_release(
         outcome: release.map_or(Outcome::Unchanged, |_| Outcome::Releasing),
         release,
         error: String::new(),
+        warnings: Vec::new(),
     });
     Ok(git.put(tx)?)
 }

@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use serde_json::Value;
+use skep_objects::automation::WARNING_PREFIX;
 use skep_objects::ids::new_id;
 use skep_objects::release::Options;
 use skep_objects::stack::Files;
 use skep_sops::Keys;
 
+use super::build_inputs::needed_builds;
 use super::builds::require_last_build;
 use super::deployment::{DeployOptions, SERVICES_TIMEOUT, deploy, external_networks, manager_only};
 use super::dry_run::{DryRun, check_new_images};
@@ -88,10 +90,14 @@ pub(super) async fn deploy_files(
         (Ok(_), None) => running_dialect::load(&project, name, &labelled, recorded)?,
         _ => project.load_and(|loaded| convert(loaded, name))?,
     };
-    loaded
-        .warnings
-        .iter()
-        .for_each(|warning| eprintln!("{warning}"));
+    for warning in &loaded.warnings {
+        // The leader stores the lines with this prefix.
+        let needs_prefix = git.is_some() && !warning.starts_with(WARNING_PREFIX);
+        eprintln!(
+            "{}{warning}",
+            if needs_prefix { WARNING_PREFIX } else { "" }
+        );
+    }
     let resolve = match git {
         Some(_) => ImageResolution::KeepUnchanged,
         None => ImageResolution::from_flag(matches.text("resolve-image"))?,
@@ -115,11 +121,16 @@ pub(super) async fn deploy_files(
     sops::warnings(&stack)
         .iter()
         .for_each(|warning| eprintln!("{warning}"));
-    let mut builds = &loaded.builds[..];
+    let mut builds = loaded.builds;
     if let Some(git) = git {
         git_deployment::check(&stack, dialect)?;
         files = dialect.is_project().then_some(Files::Copy);
-        builds = git.needed_builds(builds, &mut stack, &running)?;
+        builds = needed_builds(&builds, &mut stack, &running, git.always_builds)?;
+        if !git.source.prune {
+            git_deployment::left_services(&stack, &running)
+                .iter()
+                .for_each(|warning| eprintln!("{warning}"));
+        }
     }
     let source = project.text();
     let first_file = options.files.first().filter(|file| *file != "-");
@@ -150,7 +161,7 @@ pub(super) async fn deploy_files(
     }
     let loaded = Loaded {
         stack,
-        builds,
+        builds: &builds,
         git,
         source,
         project: prepared,

@@ -254,8 +254,8 @@ fn result_of(
             "Commit {commit} changes nothing, so it makes no release"
         )),
         Outcome::Failed | Outcome::Superseded => Err(format!(
-            "{}\nCommit {commit} was not deployed. Stack {stack} follows its branch, so a push can fix that. See: skep stack history {stack}",
-            attempt.error
+            "{}\nCommit {commit} was not deployed. Stack {stack} follows {}: push a fix, or repeat `skep stack deploy --git` with another address or other flags",
+            attempt.error, git.source.address
         )),
     })
 }

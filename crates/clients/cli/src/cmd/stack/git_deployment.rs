@@ -1,24 +1,20 @@
 //! The deployment of one commit, which the leader runs in its checkout. It is `stack deploy --build --atomic` with a few more rules.
 
 use std::fs;
-use std::io;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use sha2::{Digest as _, Sha256};
 use skep_client::{Client, Endpoint};
+use skep_objects::REGISTRY_LABEL;
 use skep_objects::automation::{Commit, GitSource, GitUrl, Trigger};
 use skep_objects::release::{Options, Origin};
 use skep_objects::stack::Dialect;
-use skep_objects::{BUILD_INPUTS_LABEL, REGISTRY_LABEL};
 
-use super::services::find;
 use crate::cmd::objects::text;
-use crate::compose::{Build, Stack, default_files};
+use crate::compose::{Stack, default_files};
 use crate::context::{Context, DEFAULT};
-use crate::error::{CliError, io_text};
+use crate::error::CliError;
 use crate::json::elements;
 
 #[expect(missing_debug_implementations, reason = "it has the stack's key")]
@@ -125,32 +121,6 @@ impl GitDeployment {
             sync: self.sync,
         };
     }
-
-    /// Returns the builds that are needed, and labels their services with the hash of the inputs. A leader that has never
-    /// built them would give the same inputs new digests, and so restart the tasks.
-    pub(super) fn needed_builds<'a>(
-        &self,
-        builds: &'a [Build],
-        stack: &mut Stack,
-        running: &[Value],
-    ) -> Result<&'a [Build], CliError> {
-        let hash = hash_inputs(builds).map_err(|error| {
-            CliError::new(format!("read the files of a build: {}", io_text(&error)))
-        })?;
-        let Some(hash) = hash else {
-            return Ok(builds);
-        };
-        let mut is_unchanged = !self.always_builds;
-        for spec in &mut stack.services {
-            let image = text(spec, "/TaskTemplate/ContainerSpec/Image");
-            if builds.iter().any(|build| build.image == image) {
-                is_unchanged &= find(running, spec)
-                    .is_some_and(|service| service["Spec"]["Labels"][BUILD_INPUTS_LABEL] == hash);
-                spec["Labels"][BUILD_INPUTS_LABEL] = hash.clone().into();
-            }
-        }
-        Ok(if is_unchanged { &[] } else { builds })
-    }
 }
 
 /// Refuses what would work in a user's own directory, but not from a checkout that is gone after the deployment.
@@ -191,43 +161,9 @@ pub(super) fn check(stack: &Stack, dialect: Dialect) -> Result<(), CliError> {
     Ok(())
 }
 
-/// Of the settings, contexts and Dockerfiles of all builds together, because one may begin `FROM` another. `None` if a
-/// context is not in the checkout.
-fn hash_inputs(builds: &[Build]) -> io::Result<Option<String>> {
-    let mut hash = Sha256::new();
-    for build in builds {
-        hash.update(format!(
-            "{:?}",
-            (&build.image, &build.tags, &build.arguments)
-        ));
-        let dockerfiles = build
-            .arguments
-            .iter()
-            .filter_map(|argument| argument.strip_prefix("--file="));
-        for path in dockerfiles.chain(build.arguments.last().map(String::as_str)) {
-            let Ok(path) = Path::new(path).canonicalize() else {
-                return Ok(None);
-            };
-            hash_tree(&mut hash, path)?;
-        }
-    }
-    Ok(Some(hex::encode(hash.finalize())))
-}
-
-fn hash_tree(hash: &mut Sha256, root: PathBuf) -> io::Result<()> {
-    let mut pending = vec![root];
-    while let Some(path) = pending.pop() {
-        let meta = path.symlink_metadata()?;
-        hash.update(format!("{path:?} {}\n", meta.mode()));
-        if meta.is_dir() {
-            let mut children = fs::read_dir(&path)?
-                .map(|entry| Ok(entry?.path()))
-                .collect::<io::Result<Vec<_>>>()?;
-            children.sort();
-            pending.extend(children);
-        } else if meta.is_file() || meta.is_symlink() {
-            hash.update(super::project::digest_of(&path, &meta)?);
-        }
-    }
-    Ok(())
+/// Names the services that the file no longer has.
+pub(super) fn left_services(stack: &Stack, running: &[Value]) -> Vec<String> {
+    let names = running.iter().map(|service| text(service, "/Spec/Name"));
+    let left = names.filter(|name| !stack.services.iter().any(|spec| spec["Name"] == *name));
+    left.map(|name| format!("WARNING: service {name} is not in the stack file, and keeps running because the stack was deployed without --prune")).collect()
 }

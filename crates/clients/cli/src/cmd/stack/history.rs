@@ -108,6 +108,7 @@ fn automation_lines(automation: &Automation) -> Vec<String> {
             outcome,
             release,
             error,
+            warnings,
             ..
         }) = attempt
         {
@@ -123,6 +124,7 @@ fn automation_lines(automation: &Automation) -> Vec<String> {
                     outcome.as_str().unwrap_or_default()
                 ),
             );
+            warnings.iter().for_each(|warning| add("Warning:", warning));
         }
         if let Some(commit) = &activity.deploying {
             add("Deploying:", &format!("{commit:.12}"));

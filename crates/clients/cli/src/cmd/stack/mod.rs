@@ -1,5 +1,6 @@
 //! `stack`: services, networks, secrets and configs out of one file.
 
+mod build_inputs;
 mod builds;
 mod dependencies;
 mod deploy;

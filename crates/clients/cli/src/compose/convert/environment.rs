@@ -1,5 +1,6 @@
 //! Converts `env_file` and `environment` of a service.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -76,13 +77,7 @@ fn env_file(
         let path = std::path::absolute(&path)?;
         let plain = decryption.decrypt(&path, &content)?;
         let values = decrypted_variables(&plain, file["format"] == "raw", budget);
-        // The parser's own error would quote a value.
-        let values = values.ok_or_else(|| {
-            CliError::new(format!(
-                "{} is not a valid env file after its decryption",
-                path.display()
-            ))
-        })?;
+        let values = values.map_err(|why| CliError::new(format!("{}: {why}", path.display())))?;
         known.extend(
             values
                 .into_iter()
@@ -125,17 +120,30 @@ fn env_file(
     Ok(known)
 }
 
-/// Reads them as if the file had never been encrypted.
+/// Reads them as if the file had never been encrypted. The parser's own errors would quote a value.
 fn decrypted_variables(
     plain: &[u8],
     is_raw: bool,
     budget: &Budget,
-) -> Option<BTreeMap<String, String>> {
-    let text = str::from_utf8(plain).ok()?;
+) -> Result<BTreeMap<String, String>, &'static str> {
+    const INVALID: &str = "it is not a valid env file after its decryption";
+    let text = str::from_utf8(plain).map_err(|_| INVALID)?;
     if !is_raw {
-        return dotenv::parse(text, &|_| None, budget).ok();
+        // A `$` in a password would cut it short, and nobody could see that.
+        let has_substitution = Cell::new(false);
+        let lookup = |_: &str| {
+            has_substitution.set(true);
+            None
+        };
+        let values = dotenv::parse(text, &lookup, budget);
+        if has_substitution.get() {
+            return Err(
+                "variables are not substituted in an encrypted file: put each value that has a $ in single quotes",
+            );
+        }
+        return values.map_err(|_| INVALID);
     }
-    budget.spend(text.len()).ok()?;
+    budget.spend(text.len()).map_err(|_| INVALID)?;
     let lines = text
         .lines()
         .map(str::trim_start)
@@ -144,6 +152,7 @@ fn decrypted_variables(
         .map(|line| {
             line.split_once('=')
                 .map(|(name, value)| (name.to_owned(), value.to_owned()))
+                .ok_or(INVALID)
         })
         .collect()
 }

@@ -1,56 +1,28 @@
 //! Follows the branch of one stack.
 
-use std::path::PathBuf;
-use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures::future::{BoxFuture, OptionFuture};
-use skep_api::Program;
+use parking_lot::Mutex;
 use skep_cli::GitDeployment;
-use skep_image::Proxies;
-use skep_manager::support::{Clock, ControlError};
-use skep_objects::automation::{Activity, Attempt, Check, Commit, GitSource, GitUrl, Outcome};
+use skep_manager::support::ControlError;
+use skep_objects::automation::{Attempt, Check, Commit, Outcome, WARNING_PREFIX};
 use skep_objects::ids::new_id;
 use skep_releases::triggers::{GitStack, Pause, record_name, record_of};
 use skep_store::records::{NamedRecord as _, Record as _};
-use skep_store::{Store, Tx, View};
-use tokio::sync::{Notify, Semaphore, watch};
+use skep_store::{Tx, View};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::access::Access;
-use super::repository::{GitError, Repository};
+use super::repository::GitError;
 use super::sandbox::Sandbox;
+use super::shared::{Shared, Signals};
 use super::{checkout, http_check};
 use crate::keys::StackKey;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
-const HTTP_CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 /// Until the release is submitted, which has time limits of its own.
 const BUILD_TIMEOUT: Duration = Duration::from_secs(3600);
-const CONCURRENT_BUILDS: usize = 4;
-const MAX_LOG_LINES: usize = 200;
-
-/// What all followers of a leader use.
-#[derive(Debug)]
-pub struct Shared {
-    store: Store,
-    program: Arc<dyn Program>,
-    proxies: Proxies,
-    checkouts: PathBuf,
-    builds: Semaphore,
-    /// Made at its first use, because it loads the CA certificates.
-    web: OnceLock<Option<reqwest::Client>>,
-}
-
-/// What connects a follower with the rest of the leader.
-#[derive(Debug, Default)]
-pub struct Signals {
-    /// The stack's source, attempt or pause has changed in the store.
-    pub changed: Notify,
-    pub webhook: Notify,
-    pub removed: Notify,
-    pub activity: watch::Sender<Activity>,
-}
+const MAX_WARNINGS: usize = 20;
 
 #[derive(Clone, Copy)]
 pub struct Follower<'a> {
@@ -70,69 +42,6 @@ struct Target {
 struct Deployment<'a> {
     target: Target,
     work: BoxFuture<'a, ()>,
-}
-
-impl Shared {
-    pub fn new(
-        store: Store,
-        program: Arc<dyn Program>,
-        proxies: Proxies,
-        checkouts: PathBuf,
-    ) -> Self {
-        Self {
-            store,
-            program,
-            proxies,
-            checkouts,
-            builds: Semaphore::new(CONCURRENT_BUILDS),
-            web: OnceLock::new(),
-        }
-    }
-
-    /// Those of a daemon that was killed.
-    pub async fn remove_old_checkouts(&self) {
-        let _ = tokio::fs::remove_dir_all(&self.checkouts).await;
-    }
-
-    pub fn repository(&self, source: &GitSource) -> Result<Repository, String> {
-        let url = GitUrl::parse(&source.address)?;
-        let access = Access::of(&self.store.view(), source, &url)?;
-        Ok(Repository {
-            url,
-            access,
-            proxies: self.proxies.clone(),
-        })
-    }
-
-    /// In seconds since 1970.
-    pub fn now(&self) -> i64 {
-        Clock::of(&self.store).now().timestamp().seconds
-    }
-
-    fn web(&self) -> Option<&reqwest::Client> {
-        let new = || skep_web::client(Some(self.proxies.rule().ok()?), HTTP_CHECK_TIMEOUT).ok();
-        self.web.get_or_init(new).as_ref()
-    }
-}
-
-impl Signals {
-    /// Also wakes the clients that wait for a change.
-    pub fn update(&self, change: impl FnOnce(&mut Activity)) {
-        self.activity.send_modify(|activity| {
-            change(activity);
-            activity.revision += 1;
-        });
-    }
-
-    fn log(&self, line: String) {
-        self.update(|activity| {
-            activity.log.push(line);
-            if activity.log.len() > MAX_LOG_LINES {
-                activity.log.remove(0);
-                activity.dropped_lines += 1;
-            }
-        });
-    }
 }
 
 impl Target {
@@ -355,11 +264,41 @@ impl<'a> Follower<'a> {
             .program
             .client()
             .map_err(|error| GitError::Failed(error.message))?;
-        sandbox
-            .deploy(&deployment, &repository.url.directory, &client, |line| {
-                self.signals.log(line)
-            })
-            .await
+        let warnings = Mutex::new(Vec::new());
+        let log = |line: String| {
+            let mut warnings = warnings.lock();
+            if let Some(warning) = line
+                .strip_prefix(WARNING_PREFIX)
+                .filter(|_| warnings.len() < MAX_WARNINGS)
+            {
+                warnings.push(warning.to_owned());
+            }
+            self.signals.log(line);
+        };
+        let result = sandbox
+            .deploy(&deployment, &repository.url.directory, &client, log)
+            .await;
+        self.store_warnings(&deployment, warnings.into_inner())
+            .await;
+        result
+    }
+
+    async fn store_warnings(self, deployment: &GitDeployment, warnings: Vec<String>) {
+        if warnings.is_empty() {
+            return;
+        }
+        let store = |tx: &mut Tx| {
+            if let Some(mut git) = record_of::<GitStack>(tx, self.stack)?
+                && let Some(attempt) = &mut git.attempt
+                && (&attempt.commit.id, attempt.sync) == (&deployment.commit.id, deployment.sync)
+            {
+                attempt.warnings = warnings;
+                git.put(tx)?;
+            }
+            Ok::<_, ControlError>(())
+        };
+        // This fails only if the leader has changed. The commit's result is already stored.
+        let _ = self.shared.store.update(store).await;
     }
 
     /// For a commit that has failed before its release.
@@ -373,6 +312,7 @@ impl<'a> Follower<'a> {
                     outcome: Outcome::Failed,
                     release: None,
                     error,
+                    warnings: Vec::new(),
                 });
                 git.put(tx)?;
             }

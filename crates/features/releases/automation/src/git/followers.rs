@@ -16,8 +16,9 @@ use skep_releases::triggers::{GitStack, Pause};
 use skep_store::Event;
 use skep_store::records::Record as _;
 
-use super::follower::{Follower, Shared, Signals};
+use super::follower::Follower;
 use super::repository::Repository;
+use super::shared::{Shared, Signals};
 
 /// Between the first checks of two stacks after an election, so that their checks stay spread over the minute.
 const START_DELAY: Duration = Duration::from_millis(200);

@@ -8,6 +8,7 @@ mod http_check;
 mod repository;
 mod sandbox;
 mod sandbox_process;
+mod shared;
 
 pub use access::{fingerprint, parse_host_key};
 pub use followers::Followers;

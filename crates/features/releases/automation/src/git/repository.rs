@@ -168,9 +168,12 @@ fn explain(message: &str) -> String {
     if message.contains("terminal prompts disabled") {
         return "the repository does not exist, or needs a valid token in the secret of --git-secret".to_owned();
     }
-    let lines = message
-        .lines()
-        .map(|line| line.trim().trim_start_matches("fatal: "));
+    let lines = message.lines().map(|line| {
+        line.trim()
+            .trim_start_matches("fatal:")
+            .trim_start_matches("error:")
+            .trim_start()
+    });
     let lines = lines
         .take_while(|line| !line.starts_with("Could not read from remote"))
         .filter(|line| !line.is_empty());

@@ -4,9 +4,10 @@ use skep_api::{ApiError, Call, ChangeKind, Feature, Result, Route, ServiceChange
 use skep_async_trait::async_trait;
 use skep_manager::support::ControlError;
 use skep_objects::automation::DEPLOYER_HEADER;
+use skep_objects::stack::{Survey, SurveyRequest};
 use skep_objects::swarmkit::ServiceSpec;
 
-use crate::images_only;
+use crate::{images_only, stacks};
 
 /// It has to be the last feature, so that it sees the spec that is stored.
 #[derive(Debug)]
@@ -44,6 +45,21 @@ impl Feature for DeployerFeature {
 pub(super) fn key_name(call: &Call) -> Option<String> {
     let name = hex::decode(call.headers().get(DEPLOYER_HEADER)?).unwrap_or_default();
     Some(String::from_utf8_lossy(&name).into_owned())
+}
+
+/// A deployer gets the stack's record as it is, because a search would tell it which paths the nodes have.
+pub(super) fn survey(call: &Call, name: &str, request: &SurveyRequest) -> Result<Survey> {
+    let stored = stacks::stored(&call.api.swarm.view()?, name).map_err(invalid)?;
+    let stack = stored.unwrap_or_default();
+    if let (Some(directory), Some(files)) = (&stack.directory, request.files)
+        && directory.files != files
+    {
+        return Err(ApiError::invalid("a deployer cannot change --files"));
+    }
+    Ok(Survey {
+        stack,
+        ..Survey::default()
+    })
 }
 
 /// Runs before the image is looked up.

@@ -174,12 +174,7 @@ async fn survey(mut call: Call, stack: &str) -> Result<Response> {
     let request = call.json().await?;
     require_support(&call, Capability::Stacks)?;
     if deployer::key_name(&call).is_some() {
-        // A search would tell it which paths the nodes have.
-        let stored = stacks::stored(&call.api.swarm.view()?, stack).map_err(internal)?;
-        return call::ok(&Survey {
-            stack: stored.unwrap_or_default(),
-            ..Survey::default()
-        });
+        return call::ok(&deployer::survey(&call, stack, &request)?);
     }
     call::ok(&send::<Survey>(&call, stack, Action::Survey(request)).await?)
 }
