@@ -1,7 +1,7 @@
 //! What each kind of push does, also when the Git server or the leader fails.
 
 use serde_json::{Value, json};
-use skep_testkit::{Host, Load, Repository, eventually, eventually_within};
+use skep_testkit::{Host, Load, Repository, eventually, eventually_within, get_in};
 
 use super::{Forge, release_count, running_tasks, stack_file, web};
 use crate::command_line::{checked, skep};
@@ -72,6 +72,10 @@ fn a_push_a_bad_commit_its_fix_and_a_forced_push_lose_no_request() {
     let broken = forge.dockerfile("RUN false");
     push("Break the build", "app/Dockerfile", &broken, "failed");
     assert_eq!(release_count(manager, "shop"), 4);
+    assert_has(
+        &checked::skep(manager, "stack history shop"),
+        "Output:      Building image shop-web",
+    );
     assert_has(
         &skep(manager, "stack sync shop").refused(),
         "was not deployed",
@@ -303,7 +307,7 @@ fn files_are_copied_and_an_unchanged_image_keeps_its_digest() {
 fn a_new_leader_builds_only_the_changed_image_and_the_history_keeps_warnings() {
     let mut forge = Forge::start();
     let repository = forge.shop(false);
-    let db = json!({"build": "../db", "command": ["sleep", "1000"], "environment": {"PASSWORD": "${PASSWORD}"}});
+    let db = json!({"build": "../db", "command": ["sleep", "1000"], "stop_signal": "KILL", "environment": {"PASSWORD": "${PASSWORD}"}});
     let files = [
         (
             "deploy/compose.yaml",
@@ -317,6 +321,11 @@ fn a_new_leader_builds_only_the_changed_image_and_the_history_keeps_warnings() {
             ),
         ),
     ];
+    std::fs::write(
+        repository.dir.join("app/Dockerfile"),
+        "FROM docker.io/library/shop-db:latest\nCOPY index.html /www/",
+    )
+    .unwrap();
     repository.push("Add a database", &files).unwrap();
     checked::skep(
         forge.manager(),
@@ -336,7 +345,41 @@ fn a_new_leader_builds_only_the_changed_image_and_the_history_keeps_warnings() {
         .push("Say two", &[("app/index.html", "two")])
         .unwrap();
     forge.await_outcome(&second, "deployed");
+    forge.await_page("two");
+    assert_has(
+        &checked::skep(forge.manager(), "stack sync shop"),
+        "changes nothing",
+    );
     assert_eq!(database(&forge), tasks);
+
+    // A changed base reaches the image that is built from it, and a release undoes an image that was set by hand.
+    let base = format!(
+        "FROM {}\nRUN mkdir /www; echo new >/www/base",
+        forge.site.image
+    );
+    repository
+        .push("Change the base", &[("db/Dockerfile", &base)])
+        .unwrap();
+    checked::skep(forge.manager(), "stack sync shop");
+    assert_eq!(
+        get_in(&forge.site.client, forge.address(), "/base")
+            .unwrap()
+            .text()
+            .trim(),
+        "new"
+    );
+    checked::skep(
+        forge.manager(),
+        &format!("service update -d --image {} shop_db", forge.site.image),
+    );
+    let third = repository
+        .push("Say three", &[("app/index.html", "three")])
+        .unwrap();
+    forge.await_outcome(&third, "deployed");
+    assert_has(
+        &checked::skep(forge.manager(), "service ls -f name=shop_db"),
+        "shop-db:latest",
+    );
 
     repository
         .push(

@@ -14,6 +14,8 @@ pub const WEBHOOK_HEADERS: [&str; 3] =
     ["x-hub-signature-256", "x-gitea-signature", "x-gitlab-token"];
 /// The lines of a deployment's output that are stored with its commit begin with this.
 pub const WARNING_PREFIX: &str = "WARNING: ";
+/// The line before the output of each build has this, and the image's name.
+pub const BUILD_TITLE: &str = "Building image ";
 /// The length of a commit's id in releases and messages.
 const SHORT_ID_LENGTH: usize = 12;
 
@@ -109,6 +111,8 @@ pub struct Attempt {
     pub error: String,
     /// Nobody watches the output of a push.
     pub warnings: Vec<String>,
+    /// The end of its log, if it has failed before its release.
+    pub output: Vec<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

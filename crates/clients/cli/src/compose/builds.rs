@@ -35,6 +35,8 @@ pub(crate) struct Build {
     pub arguments: Vec<String>,
     /// The content of its secrets, by their ids.
     pub secrets: BTreeMap<String, Vec<u8>>,
+    /// Only other builds use the result, and its services keep their image.
+    pub is_only_base: bool,
 }
 
 impl std::fmt::Debug for Build {
@@ -195,6 +197,7 @@ pub(super) fn take(
         }
         arguments.extend(["--".to_owned(), context]);
         let build = Build {
+            is_only_base: false,
             image,
             tags,
             arguments,

@@ -153,12 +153,14 @@ async fn connect(
             stack: stack.to_owned(),
             source: source.clone(),
             sync: 0,
+            connected_at_sync: 0,
             attempt: None,
             webhook_secret,
         };
         let mut git = record_of::<GitStack>(tx, stack)?.unwrap_or(new);
         git.source = source;
         git.sync += 1;
+        git.connected_at_sync = git.sync;
         git.put(tx)?;
         // The user has asked for this branch to be deployed now.
         Pause::remove_named(tx, &record_name::<Pause>(stack))?;

@@ -18,6 +18,8 @@ pub struct GitStack {
     pub source: GitSource,
     /// Grows with each `stack sync` and each change of the source. A deployment that has begun before is refused.
     pub sync: u64,
+    /// The value that `sync` got when the source was last set.
+    pub connected_at_sync: u64,
     pub attempt: Option<Attempt>,
     pub webhook_secret: String,
 }
@@ -58,6 +60,13 @@ impl NamedRecord for Pause {
 }
 
 impl GitStack {
+    /// Whether the last `stack deploy --git` has no result yet.
+    pub fn is_newly_connected(&self) -> bool {
+        self.attempt
+            .as_ref()
+            .is_none_or(|attempt| attempt.sync < self.connected_at_sync)
+    }
+
     /// Whether the last `stack sync` has no result yet.
     pub fn is_sync_pending(&self) -> bool {
         self.attempt
@@ -136,6 +145,7 @@ pub(crate) fn note_release(
         release,
         error: String::new(),
         warnings: Vec::new(),
+        output: Vec::new(),
     });
     Ok(git.put(tx)?)
 }

@@ -2,6 +2,7 @@
 //!
 //! The build cache cannot decide that: a leader that has never built an image gives the same inputs a new digest, which would restart its tasks.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
@@ -11,90 +12,129 @@ use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 use skep_objects::BUILD_INPUTS_LABEL;
 
-use super::services::find;
+use super::services::{find, runs_image};
 use crate::cmd::objects::text;
 use crate::compose::{Build, Stack};
 use crate::error::{CliError, io_text};
 
-/// Returns the builds that are needed, in their order, and labels each built service with the hash of its inputs.
+/// A build, and the positions of the earlier steps whose images it uses.
+struct Step<'a> {
+    build: &'a Build,
+    bases: Vec<usize>,
+}
+
+/// Returns the builds that are needed, each after its bases, and labels each built service with the hash of its inputs.
 pub(super) fn needed_builds(
     builds: &[Build],
     stack: &mut Stack,
     running: &[Value],
     always_builds: bool,
 ) -> Result<Vec<Build>, CliError> {
-    let mut needed = Vec::new();
-    for group in groups(builds) {
-        let hash = hash_inputs(&group).map_err(|error| {
-            CliError::new(format!("read the files of a build: {}", io_text(&error)))
-        })?;
-        let mut is_needed = always_builds || hash.is_none();
-        for spec in &mut stack.services {
-            let image = text(spec, "/TaskTemplate/ContainerSpec/Image");
-            if let Some(hash) = &hash
-                && group.iter().any(|build| build.image == image)
-            {
-                is_needed |= find(running, spec)
-                    .is_none_or(|service| service["Spec"]["Labels"][BUILD_INPUTS_LABEL] != *hash);
-                spec["Labels"][BUILD_INPUTS_LABEL] = hash.clone().into();
+    let steps = in_order(builds);
+    let mut hashes: Vec<Option<String>> = Vec::new();
+    // For each needed step, whether it is needed only as a base.
+    let mut needed = BTreeMap::new();
+    for (position, Step { build, bases }) in steps.iter().enumerate() {
+        let of_bases: Option<String> = bases.iter().map(|base| hashes[*base].clone()).collect();
+        let hash = match of_bases {
+            Some(of_bases) => hash_inputs(build, &of_bases).map_err(|error| {
+                CliError::new(format!("read the files of a build: {}", io_text(&error)))
+            })?,
+            None => None,
+        };
+        let is_current = hash
+            .as_ref()
+            .is_some_and(|hash| label_services(stack, running, &build.image, hash));
+        if always_builds || !is_current {
+            needed.insert(position, false);
+        }
+        hashes.push(hash);
+    }
+    // The leader may lack the image of an unchanged base.
+    for (position, step) in steps.iter().enumerate().rev() {
+        if needed.contains_key(&position) {
+            for base in &step.bases {
+                needed.entry(*base).or_insert(true);
             }
         }
-        if is_needed {
-            needed.extend(group.iter().map(|build| &build.image));
+    }
+    let build = |(position, is_only_base): (usize, bool)| Build {
+        is_only_base,
+        ..steps[position].build.clone()
+    };
+    Ok(needed.into_iter().map(build).collect())
+}
+
+/// Returns whether all services with this image already run a build of the same inputs.
+fn label_services(stack: &mut Stack, running: &[Value], image: &str, hash: &str) -> bool {
+    let mut is_current = true;
+    for spec in &mut stack.services {
+        if text(spec, "/TaskTemplate/ContainerSpec/Image") == image {
+            is_current &= find(running, spec).is_some_and(|service| {
+                service["Spec"]["Labels"][BUILD_INPUTS_LABEL] == hash && runs_image(service, image)
+            });
+            spec["Labels"][BUILD_INPUTS_LABEL] = hash.into();
         }
     }
-    Ok(builds
-        .iter()
-        .filter(|build| needed.contains(&&build.image))
-        .cloned()
-        .collect())
+    is_current
 }
 
-/// Builds that use each other's images form a group, because the leader may lack the image that one begins `FROM`.
-fn groups(builds: &[Build]) -> Vec<Vec<&Build>> {
-    let mut groups: Vec<Vec<&Build>> = Vec::new();
-    for build in builds {
-        let is_related = |group: &Vec<&Build>| {
-            group
+/// Builds that name each other in a circle keep the order of the file.
+fn in_order(builds: &[Build]) -> Vec<Step<'_>> {
+    let mut pending = Vec::from_iter(builds.iter().map(|build| (build, words_of(build))));
+    let mut steps: Vec<Step<'_>> = Vec::new();
+    while !pending.is_empty() {
+        let is_ready = |(build, words): &(&Build, BTreeSet<String>)| {
+            pending
                 .iter()
-                .any(|other| mentions(build, other) || mentions(other, build))
+                .all(|(other, _)| other == build || !is_named(other, words))
         };
-        let (related, others): (Vec<_>, Vec<_>) = groups.into_iter().partition(is_related);
-        groups = others;
-        groups.push(related.into_iter().flatten().chain([build]).collect());
+        let (build, words) = pending.remove(pending.iter().position(is_ready).unwrap_or(0));
+        let bases = (0..steps.len())
+            .filter(|earlier| is_named(steps[*earlier].build, &words))
+            .collect();
+        steps.push(Step { build, bases });
     }
-    groups
+    steps
 }
 
-/// Whether the Dockerfile or a build argument has a word that names the other build's image, with any tag.
-fn mentions(build: &Build, other: &Build) -> bool {
+/// The words of the Dockerfile and of the build's arguments, as short names of images. A word too many only causes a build too many.
+fn words_of(build: &Build) -> BTreeSet<String> {
     let dockerfile = dockerfile_of(build)
         .and_then(|path| fs::read(path).ok())
         .unwrap_or_default();
     let dockerfile = String::from_utf8_lossy(&dockerfile);
-    let texts = build
+    let is_about_images = |line: &&str| {
+        let line = line.trim_start().to_lowercase();
+        line.starts_with("from") || line.starts_with("arg") || line.contains("from=")
+    };
+    let joined = dockerfile.replace("\\\r\n", " ").replace("\\\n", " ");
+    let arguments = build
         .arguments
         .iter()
         .map(String::as_str)
-        .chain([&*dockerfile]);
+        .filter(|argument| argument.starts_with("--build-"));
     let is_separator = |letter: char| letter.is_whitespace() || "=,\"'".contains(letter);
-    let mut words = texts.flat_map(|text| text.split(is_separator));
-    words.any(|word| {
-        let named = repository(word.trim_start_matches("docker-image://"));
-        other
-            .tags
-            .iter()
-            .chain([&other.image])
-            .any(|name| repository(name) == named)
-    })
+    let words = joined
+        .lines()
+        .filter(is_about_images)
+        .chain(arguments)
+        .flat_map(|text| text.split(is_separator));
+    words.map(|word| short_name(word).to_owned()).collect()
 }
 
-/// An image's name without its tag, which may be a variable.
-fn repository(image: &str) -> &str {
-    match image.rsplit_once(':') {
-        Some((name, tag)) if !tag.contains('/') => name,
-        _ => image,
-    }
+fn is_named(build: &Build, words: &BTreeSet<String>) -> bool {
+    build
+        .tags
+        .iter()
+        .chain([&build.image])
+        .any(|name| words.contains(short_name(name)))
+}
+
+/// An image's name without its registry, namespace and tag, which have several spellings and may be variables.
+fn short_name(image: &str) -> &str {
+    let name = image.rsplit('/').next().unwrap_or_default();
+    name.split([':', '@']).next().unwrap_or_default()
 }
 
 fn dockerfile_of(build: &Build) -> Option<PathBuf> {
@@ -107,24 +147,21 @@ fn dockerfile_of(build: &Build) -> Option<PathBuf> {
         .or_else(|| Some(Path::new(build.arguments.last()?).join("Dockerfile")))
 }
 
-/// Of the settings, contexts and Dockerfiles. `None` if one of those is not in the checkout.
-fn hash_inputs(builds: &[&Build]) -> io::Result<Option<String>> {
+/// Of the settings, the context and the Dockerfile. `None` if one of those is not in the checkout.
+fn hash_inputs(build: &Build, of_bases: &str) -> io::Result<Option<String>> {
     let mut hash = Sha256::new();
-    for build in builds {
-        hash.update(format!(
-            "{:?}",
-            (&build.image, &build.tags, &build.arguments)
-        ));
-        let dockerfiles = build
-            .arguments
-            .iter()
-            .filter_map(|argument| argument.strip_prefix("--file="));
-        for path in dockerfiles.chain(build.arguments.last().map(String::as_str)) {
-            let Ok(path) = Path::new(path).canonicalize() else {
-                return Ok(None);
-            };
-            hash_tree(&mut hash, path)?;
-        }
+    hash.update(format!(
+        "{:?}",
+        (&build.image, &build.tags, &build.arguments, of_bases)
+    ));
+    for path in dockerfile_of(build)
+        .into_iter()
+        .chain(build.arguments.last().map(PathBuf::from))
+    {
+        let Ok(path) = path.canonicalize() else {
+            return Ok(None);
+        };
+        hash_tree(&mut hash, path)?;
     }
     Ok(Some(hex::encode(hash.finalize())))
 }
@@ -152,22 +189,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_builds_that_name_each_other_are_repeated_together() {
+    fn a_build_follows_those_that_it_names_in_any_spelling() {
         let build = |image: &str, argument: &str| Build {
             image: image.to_owned(),
             tags: Vec::new(),
             arguments: vec![argument.to_owned(), "/nonexistent/db".to_owned()],
-            secrets: Default::default(),
+            secrets: BTreeMap::new(),
+            is_only_base: false,
         };
         let builds = [
-            build("registry.test:5000/base:1", "--pull"),
+            build("web", "--build-arg=BASE=docker.io/library/base:${TAG}"),
             build("db", "--pull"),
-            build("web", "--build-arg=BASE=registry.test:5000/base:${TAG}"),
+            build("base:1", "--pull"),
         ];
-        let names = |group: Vec<&Build>| format!("{group:?}");
+        let steps = in_order(&builds)
+            .into_iter()
+            .map(|step| (&*step.build.image, step.bases));
         assert_eq!(
-            Vec::from_iter(groups(&builds).into_iter().map(names)),
-            [r#"["db"]"#, r#"["registry.test:5000/base:1", "web"]"#]
+            Vec::from_iter(steps),
+            [("db", vec![]), ("base:1", vec![]), ("web", vec![1])]
         );
     }
 }

@@ -1,6 +1,7 @@
 //! The images that a deployment makes. They have temporary tags until it is submitted, and lose their names if it is undone.
 
 use skep_client::url;
+use skep_objects::automation::BUILD_TITLE;
 use skep_objects::ids::new_id;
 use skep_objects::service_image::BUILT_IMAGE;
 
@@ -23,6 +24,7 @@ struct Staged {
     temporary: String,
     /// The first is the one that services have.
     names: Vec<String>,
+    is_only_base: bool,
 }
 
 impl NewImages {
@@ -32,7 +34,7 @@ impl NewImages {
         build: &Build,
         quiet: bool,
     ) -> Result<(), CliError> {
-        context.report(&format!("Building image {}", build.image));
+        context.report(&format!("{BUILD_TITLE}{}", build.image));
         // The builder keeps the cache of each repository apart.
         let image = tagged(&build.image);
         let repository = image.rsplit_once(':').map_or(&*image, |(name, _)| name);
@@ -53,7 +55,11 @@ impl NewImages {
             .await?;
         let names = [&build.image].into_iter().chain(&build.tags);
         let names = names.map(|name| tagged(name)).collect();
-        self.staged.push(Staged { temporary, names });
+        self.staged.push(Staged {
+            temporary,
+            names,
+            is_only_base: build.is_only_base,
+        });
         Ok(())
     }
 
@@ -61,7 +67,7 @@ impl NewImages {
         let image = tagged(image);
         self.staged
             .iter()
-            .any(|staged| staged.names.contains(&image))
+            .any(|staged| !staged.is_only_base && staged.names.contains(&image))
     }
 
     /// Gives the images their names. Returns their digests.
@@ -71,7 +77,7 @@ impl NewImages {
         with_auth: bool,
     ) -> Result<Digests, CliError> {
         let mut digests = Digests::new();
-        for staged in &self.staged {
+        for staged in self.staged.iter().filter(|staged| !staged.is_only_base) {
             for name in &staged.names {
                 let before = match context.client.get(&format!("/images/{name}/json")).await {
                     Err(error) if error.is_not_found() => None,

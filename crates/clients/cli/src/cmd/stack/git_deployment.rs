@@ -25,7 +25,7 @@ pub struct GitDeployment {
     pub commit: Commit,
     /// The number of the last `stack sync`.
     pub sync: u64,
-    /// Builds also if no input has changed.
+    /// After `stack deploy --git`, it builds also what has not changed.
     pub always_builds: bool,
     pub age_key: String,
 }

@@ -109,6 +109,7 @@ fn automation_lines(automation: &Automation) -> Vec<String> {
             release,
             error,
             warnings,
+            output,
             ..
         }) = attempt
         {
@@ -125,6 +126,9 @@ fn automation_lines(automation: &Automation) -> Vec<String> {
                 ),
             );
             warnings.iter().for_each(|warning| add("Warning:", warning));
+            if !output.is_empty() {
+                add("Output:", &output.join("\n"));
+            }
         }
         if let Some(commit) = &activity.deploying {
             add("Deploying:", &format!("{commit:.12}"));

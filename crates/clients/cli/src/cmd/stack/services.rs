@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use skep_objects::FOLLOW_LABEL;
+use skep_objects::reference::Reference;
 use skep_objects::service_image::{BUILT_IMAGE, KEEP_IMAGE};
 
 use super::digests::Digests;
@@ -152,9 +153,12 @@ impl Deployment<'_> {
         let image = &text(&spec, "/TaskTemplate/ContainerSpec/Image").to_owned();
         let auth = service_auth_header(self.context, image, self.with_auth)?;
         let unchanged = known.filter(|it| it["Spec"]["Labels"][IMAGE_LABEL] == *image);
-        let keeps = unchanged.is_some()
-            && !self.is_built(image)
-            && (self.resolve == ImageResolution::KeepUnchanged || follows_image(&spec));
+        // A commit's release also undoes a `service update --image`.
+        let is_commit = self.resolve == ImageResolution::KeepUnchanged;
+        let unchanged = unchanged
+            .filter(|service| !is_commit || follows_image(&spec) || runs_image(service, image));
+        let keeps =
+            unchanged.is_some() && !self.is_built(image) && (is_commit || follows_image(&spec));
         let looks_up = self.is_built(image)
             || match self.resolve {
                 ImageResolution::Always => !keeps,
@@ -230,6 +234,19 @@ impl Deployment<'_> {
     fn is_built(&self, image: &str) -> bool {
         self.built.contains_key(&tagged(image))
     }
+}
+
+/// Whether the service has this image, with any digest unless `image` names one.
+pub(super) fn runs_image(service: &Value, image: &str) -> bool {
+    let running = Reference::parse(text(service, "/Spec/TaskTemplate/ContainerSpec/Image"));
+    let (Ok(running), Ok(wanted)) = (running, Reference::parse(image)) else {
+        return false;
+    };
+    running.canonical_name() == wanted.canonical_name()
+        && match wanted.digest() {
+            Some(digest) => running.digest() == Some(digest),
+            None => running.tag().unwrap_or("latest") == wanted.tag().unwrap_or("latest"),
+        }
 }
 
 /// Such a service may run a newer version than its file names, and must not return to that.

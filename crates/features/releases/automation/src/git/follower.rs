@@ -6,7 +6,7 @@ use futures::future::{BoxFuture, OptionFuture};
 use parking_lot::Mutex;
 use skep_cli::GitDeployment;
 use skep_manager::support::ControlError;
-use skep_objects::automation::{Attempt, Check, Commit, Outcome, WARNING_PREFIX};
+use skep_objects::automation::{Attempt, BUILD_TITLE, Check, Commit, Outcome, WARNING_PREFIX};
 use skep_objects::ids::new_id;
 use skep_releases::triggers::{GitStack, Pause, record_name, record_of};
 use skep_store::records::{NamedRecord as _, Record as _};
@@ -23,6 +23,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// Until the release is submitted, which has time limits of its own.
 const BUILD_TIMEOUT: Duration = Duration::from_secs(3600);
 const MAX_WARNINGS: usize = 20;
+const MAX_OUTPUT_LINES: usize = 20;
 
 #[derive(Clone, Copy)]
 pub struct Follower<'a> {
@@ -256,7 +257,7 @@ impl<'a> Follower<'a> {
             source: git.source.clone(),
             commit: commit.clone(),
             sync: git.sync,
-            always_builds: git.is_sync_pending(),
+            always_builds: git.is_newly_connected(),
             age_key: key.map(|key| key.0).unwrap_or_default(),
         };
         let client = self
@@ -303,6 +304,7 @@ impl<'a> Follower<'a> {
 
     /// For a commit that has failed before its release.
     async fn store_failure(self, commit: Commit, sync: u64, error: String) {
+        let output = last_build(&self.signals.activity.borrow().log);
         let store = |tx: &mut Tx| {
             // A pause or a new source has refused the release, which is not the commit's fault.
             if let Some(mut git) = active(tx, self.stack).filter(|git| git.sync == sync) {
@@ -313,6 +315,7 @@ impl<'a> Follower<'a> {
                     release: None,
                     error,
                     warnings: Vec::new(),
+                    output,
                 });
                 git.put(tx)?;
             }
@@ -327,6 +330,17 @@ impl<'a> Follower<'a> {
                 .unwrap_or_default(),
         );
     }
+}
+
+/// The last lines of the last build in a deployment's log, after its title if the log still has that.
+fn last_build(log: &[String]) -> Vec<String> {
+    let title = log.iter().rposition(|line| line.starts_with(BUILD_TITLE));
+    let first = log
+        .len()
+        .saturating_sub(MAX_OUTPUT_LINES)
+        .max(title.map_or(0, |title| title + 1));
+    let lines = title.into_iter().chain(first..log.len());
+    lines.map(|line| log[line].clone()).collect()
 }
 
 fn active(view: &View, stack: &str) -> Option<GitStack> {
