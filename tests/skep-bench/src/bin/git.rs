@@ -26,6 +26,10 @@ fn main() -> Result<()> {
             host.start_with(flags)
         });
     let site = builder.with_busybox(skep_bench::program()?)?;
+    // Webhooks are served once the dashboard has a user or a key.
+    site.cluster.hosts[0]
+        .skep(&["dashboard", "key", "create", "monitor"])
+        .ok();
     let (address, _) = site.registry.name.split_once(':').context("an address")?;
     let gitea = Gitea::start(&site.client, address.parse()?, site.cluster.dir())?;
     measure_push(&site, &gitea.create_repository("shop", false)?)?;
