@@ -68,6 +68,7 @@ targets! {
     dashboard_request
     registry_request
     job_label
+    monitoring_value
     template
     task_template
     file_packets
@@ -76,6 +77,8 @@ targets! {
     gossip_stream
     front
     copy_stream
+    sops_file
+    git_address
     tree_stream
     sites
     proxy_credentials
