@@ -91,7 +91,7 @@ fn a_deployer_changes_only_the_images_of_its_stack() {
     await_text(manager, "skep service logs shop_web", "version-3");
     run("docker", "service update -q --force shop_web").ok();
 
-    let spec = || checked::skep(manager, "service inspect -f {{.Version.Index}} shop_web");
+    let spec = || sh(manager, "skep service inspect -f '{{json .Spec}}' shop_web").ok();
     let before = spec();
     let changes: [fn(&mut Value); 3] = [
         |services| services["web"]["volumes"] = json!(["/etc:/host"]),

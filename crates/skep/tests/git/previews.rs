@@ -54,7 +54,7 @@ fn a_preview_is_removed_with_only_the_volumes_that_it_has_created() {
         ),
     );
     checked::skep(manager, "service rm guest");
-    deploy("--expires 5s pr").ok();
+    deploy("--expires 10s --detach=true pr").ok();
     eventually(
         "only the other stack and the older volumes are left",
         || {
