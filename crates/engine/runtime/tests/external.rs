@@ -40,6 +40,7 @@ fn runc_runs_a_container_on_an_overlay() {
         work: Some(work),
         label: String::new(),
         is_unmarked: false,
+        is_volatile: false,
     });
     let outcome = bundle.run();
     assert_eq!(

@@ -201,6 +201,7 @@ fn an_overlay_is_mounted_out_of_the_hosts_sight() {
         work: Some(work),
         label: String::new(),
         is_unmarked: false,
+        is_volatile: false,
     });
     let outcome = bundle.run();
     assert_eq!(

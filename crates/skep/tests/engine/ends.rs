@@ -167,3 +167,31 @@ async fn containers_that_end_with_the_daemon_do_so_after_a_crash_of_it() {
     assert!(second.running && second.pid != first, "{second:?}");
     bench.end().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_the_layer_of_an_rm_container_is_volatile_and_it_survives_a_restart() {
+    let bench = Bench::new().await;
+    let script =
+        "echo run >>/runs; echo $(cat /runs) volatile=$(grep -c volatile /proc/mounts); sleep 1000";
+    for auto_remove in [false, true] {
+        let host_config = HostConfig {
+            auto_remove,
+            ..none()
+        };
+        let id = bench.create(shell(script), host_config).await;
+        let volatile = u8::from(auto_remove);
+        for runs in ["run", "run run"] {
+            bench.engine.restart(&id, None, Some(0)).await.unwrap();
+            let line = format!("{runs} volatile={volatile}\n");
+            let printed = async {
+                while !bench.output(&id).await.ends_with(&line) {
+                    tokio::time::sleep(Duration::from_millis(10)).await;
+                }
+            };
+            tokio::time::timeout(END_TIMEOUT, printed)
+                .await
+                .expect(&line);
+        }
+    }
+    bench.end().await;
+}

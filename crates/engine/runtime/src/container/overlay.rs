@@ -26,6 +26,10 @@ pub struct OverlaySpec {
     /// Leaves out the files by which programs recognize a Docker container: a step of a build has none.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_unmarked: bool,
+    /// Nobody needs the writable layer after a power loss, so it is never synced. Otherwise the end of the container
+    /// waits until the whole file system of that layer is on disk.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_volatile: bool,
 }
 
 pub(super) fn mount_overlay(target: &Path, overlay: &OverlaySpec) -> io::Result<()> {
@@ -64,6 +68,9 @@ fn mount_overlay_by_layers(target: &Path, overlay: &OverlaySpec) -> io::Result<(
     if let (Some(upper), Some(work)) = (&overlay.upper, &overlay.work) {
         set("upperdir", upper)?;
         set("workdir", work)?;
+        if overlay.is_volatile {
+            rustix::mount::fsconfig_set_flag(fs.as_fd(), "volatile")?;
+        }
     }
     if !overlay.label.is_empty() {
         set("context", Path::new(&overlay.label))?;
@@ -93,6 +100,9 @@ fn overlay_data(overlay: &OverlaySpec) -> String {
     let mut data = format!("lowerdir={}", lower.join(":"));
     if let (Some(upper), Some(work)) = (&overlay.upper, &overlay.work) {
         data += &format!(",upperdir={},workdir={}", escape(upper), escape(work));
+        if overlay.is_volatile {
+            data += ",volatile";
+        }
     }
     if !overlay.label.is_empty() {
         data += &format!(",context=\"{}\"", overlay.label);

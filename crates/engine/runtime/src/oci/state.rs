@@ -48,7 +48,7 @@ impl ContainerDir {
     }
 
     pub(super) fn save(&self, state: &State) -> Result<(), OciError> {
-        Ok(save_json(&self.path.join("state.json"), state, false)?)
+        Ok(save_json(&self.path.join("state.json"), state)?)
     }
 
     pub(super) fn remove(&self) -> Result<(), OciError> {

@@ -264,6 +264,6 @@ impl ShimSpec {
 
     /// Writes `shim.json` into the bundle directory `dir`.
     pub fn save(&self, dir: &Path) -> Result<(), ShimError> {
-        super::state::save_json(&dir.join(files::SPEC), self, false)
+        super::state::save_json(&dir.join(files::SPEC), self)
     }
 }

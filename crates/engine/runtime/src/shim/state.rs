@@ -53,7 +53,7 @@ impl ShimState {
     }
 
     pub(crate) fn save(&self, dir: &Path) -> Result<(), ShimError> {
-        save_json(&dir.join(files::STATE), self, false)
+        save_json(&dir.join(files::STATE), self)
     }
 
     /// The container's init process still exists.
@@ -78,7 +78,7 @@ impl ExitRecord {
     }
 
     pub(crate) fn save(&self, dir: &Path) -> Result<(), ShimError> {
-        save_json(&dir.join(files::EXIT), self, true)
+        save_json(&dir.join(files::EXIT), self)
     }
 }
 
@@ -99,16 +99,12 @@ fn load_optional<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, ShimErro
 }
 
 /// Writes beside the file and renames, so that a reader sees the old or the new, never a part.
-pub(crate) fn save_json<T: Serialize>(path: &Path, value: &T, sync: bool) -> Result<(), ShimError> {
+/// Nothing is synced, because these files describe processes, which do not survive a power loss either.
+pub(crate) fn save_json<T: Serialize>(path: &Path, value: &T) -> Result<(), ShimError> {
     let bytes = serde_json::to_vec(value).map_err(|source| ShimError::Json {
         path: path.into(),
         source,
     })?;
-    let durability = if sync {
-        Durability::Full
-    } else {
-        Durability::Cached
-    };
-    let written = skep_files::replace(path, &bytes, 0o666, durability);
+    let written = skep_files::replace(path, &bytes, 0o666, Durability::Cached);
     Ok(written.map_err(FileError::on("write", path))?)
 }

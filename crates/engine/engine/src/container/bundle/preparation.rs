@@ -11,6 +11,7 @@ use super::{Bundles, fresh_bundle, resolve_user, secret_variables};
 use crate::config::EngineConfig;
 use crate::container::Container;
 use crate::container::confinement::{Confinement, apparmor, relabel};
+use crate::container::files::rootfs::clear_volatile_mark;
 use crate::container::files::{etc_files, mount_id, mounts};
 use crate::container::networking::links::Link;
 use crate::container::spec::{oci, remap};
@@ -44,6 +45,7 @@ impl Preparation {
         let lower = self.bundles.images.layers_of(&self.record.image_id)?;
         mount_id::provide(&self.bundles.config.data_root, &self.record.id);
         fresh_bundle(&self.container.bundle)?;
+        clear_volatile_mark(&self.container.dir)?;
         let confinement = self.write_specification(&settings, &lower)?;
         self.write_shim_spec(&settings, lower, confinement)
     }
@@ -128,6 +130,7 @@ impl Preparation {
                 work: Some(dir.join("work")),
                 label: confinement.mount_label,
                 is_unmarked: false,
+                is_volatile: host.auto_remove,
             }),
             seccomp_filter: oci::seccomp_filter(host, &capabilities, &filters)?,
             external,

@@ -11,7 +11,7 @@ mod marks;
 pub(super) mod memory_files;
 pub(super) mod mount_id;
 pub(super) mod mounts;
-mod rootfs;
+pub(super) mod rootfs;
 pub(super) mod shared_memory;
 mod stopped_root;
 mod unpack;

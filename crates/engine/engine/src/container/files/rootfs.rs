@@ -62,15 +62,16 @@ pub(crate) fn with_root<T: Send>(
             )));
         }
         RootView::ReadOnly(layers) => (format!("lowerdir={}", joined(layers)), true),
-        RootView::Writable { lower, dir } => (
-            format!(
+        RootView::Writable { lower, dir } => {
+            clear_volatile_mark(dir)?;
+            let options = format!(
                 "lowerdir={},upperdir={},workdir={}",
                 joined(lower),
                 dir.join("upper").display(),
                 dir.join("work").display()
-            ),
-            false,
-        ),
+            );
+            (options, false)
+        }
         RootView::WithMounts(root, _) => return with_root(root, scratch, work),
     };
     own_thread(|| {
@@ -108,6 +109,14 @@ pub(crate) fn with_root<T: Send>(
         }
         work(scratch)
     })
+}
+
+/// Lets the writable layer in a container's directory be mounted again after a `volatile` mount, as at the restart of a
+/// `--rm` container. The kernel leaves this mark, and refuses the layer while it exists.
+pub(crate) fn clear_volatile_mark(dir: &Path) -> Result<()> {
+    let mark = dir.join("work/work/incompat");
+    skep_files::ignore_not_found(std::fs::remove_dir_all(&mark))
+        .map_err(EngineError::io("remove", mark))
 }
 
 /// Like [`with_root`], but the container's root is also the thread's root, so that no path leads

@@ -75,6 +75,8 @@ impl StepBundle<'_> {
                 work: Some(work),
                 label: confinement.mount_label.clone(),
                 is_unmarked: true,
+                // The builder syncs its results together.
+                is_volatile: true,
             }),
             seccomp_filter: oci::seccomp_filter(
                 host,
