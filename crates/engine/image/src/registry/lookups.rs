@@ -4,6 +4,7 @@
 //! internet least of all. So it gets little time, while the request goes on in the background and shows when it is back.
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,28 +22,40 @@ const FULL_TIMEOUT: Duration = Duration::from_secs(120);
 const SHORT_TIMEOUT: Duration = Duration::from_secs(2);
 /// For a registry that may not exist for this site, after it has timed out.
 const OFFLINE_TIMEOUT: Duration = Duration::from_millis(300);
-/// How long after a timeout a registry gets only the short one.
-const TIMEOUT_MEMORY: Duration = Duration::from_secs(30);
+/// For so long, a registry that has timed out gets only the short timeout, and one that may not exist is not asked again.
+const FAILURE_MEMORY: Duration = Duration::from_secs(30);
 const MAX_REGISTRIES: usize = 1000;
 
 #[derive(Debug, Default)]
 struct History {
     has_answered: bool,
+    /// When the last request ended, if it did not reach the registry.
+    failed: Option<Instant>,
+    /// The same, if that took longer than the short timeout.
     timed_out: Option<Instant>,
-    /// Lives as long as a request that its caller has stopped waiting for.
+    /// Lives as long as a request that has exceeded its timeout.
     overdue: std::sync::Weak<()>,
 }
 
 impl History {
-    /// `None` while an earlier request is overdue.
+    /// `None` if the registry is not asked now.
     fn timeout(&self, is_expected: bool) -> Option<Duration> {
+        let has_just_failed = self.failed.is_some_and(|at| at.elapsed() < FAILURE_MEMORY);
         let short = match (is_expected || self.has_answered, self.timed_out) {
-            (true, Some(at)) if at.elapsed() < TIMEOUT_MEMORY => SHORT_TIMEOUT,
+            (true, Some(at)) if at.elapsed() < FAILURE_MEMORY => SHORT_TIMEOUT,
             (true, _) => return Some(FULL_TIMEOUT),
+            (false, _) if has_just_failed => return None,
             (false, Some(_)) => OFFLINE_TIMEOUT,
             (false, None) => SHORT_TIMEOUT,
         };
         (self.overdue.strong_count() == 0).then_some(short)
+    }
+
+    fn note(&mut self, result: &Result<String, ImageError>, duration: Duration) {
+        let is_unreachable = result.as_ref().is_err_and(ImageError::is_unreachable);
+        self.has_answered |= !is_unreachable;
+        self.failed = is_unreachable.then(Instant::now);
+        self.timed_out = self.failed.filter(|_| duration > SHORT_TIMEOUT);
     }
 }
 
@@ -63,28 +76,24 @@ impl Lookups {
         let history = self.history_of(domain);
         let limit = history.lock().timeout(is_expected).ok_or_else(silent)?;
         let (reply, answer) = oneshot::channel();
-        let (noted, running) = (history.clone(), Arc::new(()));
-        let overdue = Arc::downgrade(&running);
+        // The task keeps the time, because a caller may give up before the limit.
         self.spawn(async move {
-            let (_running, begun) = (running, Instant::now());
-            let result = timeout(FULL_TIMEOUT, request)
-                .await
-                .unwrap_or_else(|_| Err(silent()));
-            let is_unreachable = result.as_ref().is_err_and(ImageError::is_unreachable);
-            let mut noted = noted.lock();
-            noted.has_answered |= !is_unreachable;
-            noted.timed_out =
-                (is_unreachable && begun.elapsed() > SHORT_TIMEOUT).then(Instant::now);
-            let _ = reply.send(result);
+            let (running, begun) = (Arc::new(()), Instant::now());
+            let mut request = pin!(async {
+                let answer = timeout(FULL_TIMEOUT, request).await;
+                let result = answer.unwrap_or_else(|_| Err(silent()));
+                history.lock().note(&result, begun.elapsed());
+                result
+            });
+            if let Ok(result) = timeout(limit, &mut request).await {
+                let _ = reply.send(result);
+                return;
+            }
+            history.lock().overdue = Arc::downgrade(&running);
+            drop(reply);
+            let _ = request.await;
         });
-        timeout(limit, answer)
-            .await
-            .ok()
-            .and_then(Result::ok)
-            .unwrap_or_else(|| {
-                history.lock().overdue = overdue;
-                Err(silent())
-            })
+        answer.await.unwrap_or_else(|_| Err(silent()))
     }
 
     fn history_of(&self, domain: &str) -> Arc<Mutex<History>> {
@@ -197,5 +206,24 @@ mod tests {
         assert_eq!(ask(&lookups, false, 5, true).await, (false, 300));
         sleep(Duration::from_secs(5)).await;
         assert_eq!(ask(&lookups, false, 5, true).await, (true, 5000));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_request_becomes_overdue_although_its_caller_has_left() {
+        let lookups = Lookups::default();
+        let impatient = timeout(Duration::from_secs(1), ask(&lookups, false, 15, false));
+        assert!(impatient.await.is_err());
+        sleep(Duration::from_secs(2)).await;
+        assert_eq!(ask(&lookups, false, 15, false).await, (false, 0));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_registry_that_has_never_answered_is_asked_again_only_later_or_if_it_is_needed() {
+        let lookups = Lookups::default();
+        assert_eq!(ask(&lookups, false, 1, false).await, (false, 1000));
+        assert_eq!(ask(&lookups, false, 1, true).await, (false, 0));
+        assert_eq!(ask(&lookups, true, 1, false).await, (false, 1000));
+        sleep(FAILURE_MEMORY).await;
+        assert_eq!(ask(&lookups, false, 1, true).await, (true, 1000));
     }
 }

@@ -2,7 +2,7 @@
 //! a manager that joins a large swarm, a thousand agents on one. Each is printed beside dockerd's in
 //! the same run, where Debian's docker.io is installed, or the floor of the same run.
 //!
-//! `cargo xtask bench managers`, or the program `managers` with `creates`, `loss`, `joins` or `agents` for one
+//! `cargo xtask bench managers`, or the program `managers` with `creates`, `local-tag`, `loss`, `joins` or `agents` for one
 //! part. Root. `SKEP_BENCH_QUICK=1` only shows that it runs.
 #![allow(clippy::disallowed_methods)] // It measures time.
 
@@ -11,6 +11,7 @@ mod client;
 mod creates;
 mod floor;
 mod joins;
+mod local_tag;
 mod loss;
 
 use std::fs;
@@ -26,6 +27,9 @@ fn main() -> Result<()> {
     let program = skep_bench::program()?;
     if is_wanted("creates") {
         creates::run(&program)?;
+    }
+    if is_wanted("local-tag") {
+        local_tag::run(&program)?;
     }
     if is_wanted("loss") {
         loss::run(&program)?;

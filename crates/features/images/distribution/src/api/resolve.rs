@@ -147,7 +147,7 @@ async fn in_swarm(
         if is_on_worker && deployed.is_some_and(|it| it.is_from_registry) {
             continue;
         }
-        let digest = match api.images().digest_of_tag(name, &tag).await {
+        let digest = match digest_of_tag(api, name, &tag, deployed).await {
             Ok(digest) => digest,
             Err(error) => {
                 let (name, place) = (name.familiar(), place_of(&tag));
@@ -182,6 +182,24 @@ async fn in_swarm(
         });
     }
     None
+}
+
+/// Asks the tag's node, unless that is another one and a service has the digest of this very build already.
+async fn digest_of_tag(
+    api: &Daemon,
+    name: &Reference,
+    tag: &SwarmTag,
+    deployed: Option<&Resolved>,
+) -> Result<String, ImageError> {
+    let is_same_build = |deployed: &&Resolved| {
+        tag.node.is_some()
+            && !deployed.is_from_registry
+            && deployed.tag_nanos == tag.info.unix_nanos
+    };
+    match deployed.filter(is_same_build) {
+        Some(deployed) => Ok(deployed.digest.clone()),
+        None => api.images().digest_of_tag(name, tag).await,
+    }
 }
 
 /// The latest resolution of a name that a service runs.
