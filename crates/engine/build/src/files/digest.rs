@@ -103,7 +103,8 @@ fn parts_digest(file: &File, count: u64) -> io::Result<[u8; 32]> {
 }
 
 fn part_digest(file: &File, part: u64) -> io::Result<[u8; 32]> {
-    let mut hash = Sha256::new();
+    // `ring` is almost twice as fast as `sha2` on processors without SHA instructions.
+    let mut hash = ring::digest::Context::new(&ring::digest::SHA256);
     let mut buffer = [0; 32 << 10];
     let (mut at, end) = (part * PART_BYTES as u64, (part + 1) * PART_BYTES as u64);
     while at < end {
@@ -117,7 +118,7 @@ fn part_digest(file: &File, part: u64) -> io::Result<[u8; 32]> {
             }
         }
     }
-    Ok(hash.finalize().into())
+    hash.finish().as_ref().try_into().map_err(io::Error::other)
 }
 
 #[cfg(test)]
