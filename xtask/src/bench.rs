@@ -71,7 +71,8 @@ pub fn run(names: &[String]) -> Result<()> {
     if is_chosen("move") {
         tools::install_rsync()?;
     }
-    if chosen.iter().any(|it| !WITHOUT_DAEMON.contains(&it.0)) {
+    let has_program = std::env::var_os("SKEP_PROGRAM").is_some();
+    if !has_program && chosen.iter().any(|it| !WITHOUT_DAEMON.contains(&it.0)) {
         let program = ["build", "--quiet", "--profile", "dist", "--package", "skep"];
         run_command(Command::new("cargo").args(program))?;
     }
