@@ -9,7 +9,7 @@
 //!   nodes while there are any.
 //!
 //! Invariants: a task's state never goes back. A restart of the daemon does not affect running
-//! tasks. Secrets are never on disk.
+//! tasks. Secrets stay in memory, except a Compose project's files.
 
 mod agent;
 mod connection_thread;

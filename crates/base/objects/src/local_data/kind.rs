@@ -1,4 +1,4 @@
-//! The four kinds of mount. The table in the manual's `local-data.md` is [`DataPolicy::kind`].
+//! The four kinds of mount. The list in `docs/internals/local-data.md` is [`DataPolicy::kind`].
 
 use std::fmt;
 use std::path::Path;
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_matching_row_of_the_manual_applies() {
+    fn the_first_matching_kind_applies() {
         for (source, words, expected) in [
             ("data", "global listed never", NotLocal),
             ("data", "0s listed claimed", NotLocal),

@@ -28,7 +28,7 @@ impl Reader<'_> {
         if self.entries > MAX_ENTRIES || self.bytes > MAX_BYTES || depth > MAX_DEPTH {
             let size = MAX_BYTES >> 20;
             return Err(io::Error::other(format!(
-                "it exceeds {size} MiB, {MAX_ENTRIES} files or {MAX_DEPTH} levels"
+                "it exceeds {size} MiB, {MAX_ENTRIES} files and directories, or {MAX_DEPTH} levels"
             )));
         }
         let unsupported = |it: &Path| {
