@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result};
 use crate::command::{remove_package_variables, repository, run};
 
 pub const PREVIEW_3: &str = "be4ad317";
-pub const PREVIEW_4: &str = "0f2f22c3";
+pub const VERSION_0_2: &str = "e76a3f7f";
 
 /// Returns the path of the program.
 pub fn build(commit: &str) -> Result<PathBuf> {

@@ -1,6 +1,6 @@
 //! `swarm upgrade`, on nodes without a service manager.
 
-mod preview_4;
+mod previous_release;
 mod synchronous;
 
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! Upgrades a swarm of the previous release under load, with a rollback halfway.
+//! Upgrades a swarm of 0.2.0 under load, with a rollback halfway, and then encrypts it.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -17,7 +17,7 @@ use crate::released::record::{add_user, push};
 /// `cargo xtask full` builds it.
 const OLD: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
-    "/../../target/0f2f22c3/target/x86_64-unknown-linux-gnu/debug/skep"
+    "/../../target/e76a3f7f/target/x86_64-unknown-linux-gnu/debug/skep"
 );
 
 /// Unoptimised daemons under load send an unoptimised program to five nodes.
@@ -43,10 +43,18 @@ services:
         skep.http: 'load:80,shop.example.test:80'
         skep.http.plain: 'true'
         skep.pre-deploy: 'true'
+        skep.autoscale.min: '3'
+        skep.autoscale.max: '4'
+        skep.autoscale.connections: '10000'
   db:
     image: postgres:lab
     volumes: ['pgdata:/data', BINDS]
     ports: [{target: 5432, published: 5432, mode: host}]
+  journal:
+    image: box:1
+    command: sh -c 'while busybox date >>/data/log && busybox sync /data/log; do sleep 0.2; done'
+    stop_signal: KILL
+    volumes: ['journal:/data']
   report:
     image: box:1
     command: 'true'
@@ -61,6 +69,9 @@ volumes:
     driver: skep
     driver_opts: {copies: '2', size: 256m}
     labels: {skep.backup: '@every 30s', skep.backup.keep: '2'}
+  journal:
+    driver: skep
+    driver_opts: {copies: '2', size: 64m, sync: 'true'}
 ";
 
 /// A Compose project, with local data, a mounted file and an image from the swarm's registry.
@@ -77,7 +88,7 @@ volumes: {data: {}}
 
 /// The tasks of all services except the schedule, with the start times of their containers.
 const CONTAINERS: &str = "for n in 1 2 3 4 5; do export DOCKER_HOST=unix://$PWD/../host$n/skep.sock
-    skep ps -q -f name=_web -f name=_db -f name=_app |
+    skep ps -q -f name=_web -f name=_db -f name=_journal -f name=_app |
         xargs -r docker inspect -f '{{.Name}} {{.State.StartedAt}}'
     done | sort";
 
@@ -121,6 +132,11 @@ fn swarm_in_use() -> Cluster {
     let settings = format!("{OLD} swarm update --acme-server off --http-log json");
     let objects = "echo page >page; echo value | docker secret create token -";
     sh(host, &format!("{settings}; {objects}")).ok();
+    let swarm_backups = format!(
+        "docker secret create keys ../backup.env
+        {OLD} swarm update --backup @daily --backup-secret keys --backup-to $PWD/swarm-backups"
+    );
+    sh(host, &swarm_backups).ok();
     let out = cluster.dir().join("out");
     let shop = SHOP.replace("BINDS", &database::binds().join(", "));
     fs::write(out.join("shop.yml"), shop).unwrap();
@@ -187,6 +203,12 @@ fn assert_features_work(host: &Host) {
         let new = backups().into_iter().find(|it| !old_backups.contains(it));
         new.ok_or_else(|| "no new backup".to_owned())
     });
+    let journal = "skep service exec -i=false shop_journal cat /data/log";
+    let old_journal = sh(host, journal).ok();
+    eventually("the synchronous volume takes commits", || {
+        let has_grown = sh(host, journal).ok().len() > old_journal.len();
+        has_grown.then_some(()).ok_or_else(String::new)
+    });
     await_text(host, PAGES, "page page page");
     push(host);
     await_text(host, "skep swarm doctor >&2 && echo healthy", "healthy");
@@ -201,7 +223,7 @@ fn upgrade_under_load(has_autolock: bool) {
     let writers = Writers::start(&cluster.hosts);
     let primary = database::await_standby(&cluster, &writers);
     let before = sh(host, CONTAINERS).ok();
-    assert_eq!(before.lines().count(), 5, "{before}");
+    assert_eq!(before.lines().count(), 6, "{before}");
     await_text(host, PAGES, "page page page");
     sh(host, &format!("strip -o next {PROGRAM}")).ok();
     let mut load = Load::new();
@@ -215,10 +237,16 @@ fn upgrade_under_load(has_autolock: bool) {
         await_text(host, "cat upgrade.log", line);
     }
     assert_eq!(sh(host, CONTAINERS).ok(), before);
-    let specs = "skep service inspect -f '{{json .Spec.TaskTemplate}}' shop_{web,db} notes_app";
+    let specs =
+        "skep service inspect -f '{{json .Spec.TaskTemplate}}' shop_{web,db,journal} notes_app";
     let templates = sh(host, specs).ok();
     deploy(host, PROGRAM);
     assert_eq!(sh(host, specs).ok(), templates);
+    assert_features_work(host);
+
+    sh(host, "skep swarm update --encrypt").ok();
+    let doctor = "skep swarm doctor --all";
+    await_text(host, doctor, "all traffic between nodes is encrypted");
     assert_features_work(host);
 
     load.stop();
