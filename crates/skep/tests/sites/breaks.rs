@@ -63,7 +63,7 @@ fn short_breaks_and_a_cloned_node_replace_no_task() {
     manager.skep(&["swarm", "update", "--lost-after", ""]).ok();
     cluster.disconnect(2).unwrap();
     await_output(manager, STATES, "Ready\nReady\nDown");
-    await_finding(manager, "a task waits for host3, which is down");
+    await_finding(manager, "waits for host3, which has its data and is down");
     cluster.reconnect(2).unwrap();
     await_replicas(manager, "db", "1/1");
     assert_eq!(docker(manager, TASKS), tasks);

@@ -100,7 +100,8 @@ pub(super) fn problem(
         let why = match task.way_out.as_str() {
             "" => format!(
                 "a task waits for {node}, which is down: no other node can run it, or {LOST_AFTER_LABEL} is set. \
-                 If the server is lost: skep node replace {node} ssh://HOST"
+                 If the server is lost: skep node replace {node} ssh://HOST. \
+                 To give up that task: docker node update --availability drain {node}"
             ),
             way_out => {
                 format!(
