@@ -29,6 +29,8 @@ use crate::grammar::Matches;
 
 /// For a change that the leader refuses while it is busy with the one before.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
+/// The pauses between the attempts to restore a volume.
+const RESTORE_PAUSES: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(4)];
 
 pub(super) struct Recovery<'a> {
     /// It leads to the swarm's managers.
@@ -96,7 +98,7 @@ impl Recovery<'_> {
                     "{} has another node's volume of that name",
                     node.hostname
                 ))),
-                None => self.restore(volume, node).await,
+                None => self.restore_with_retries(volume, node).await,
             };
             if let Err(error) = result {
                 unfinished.add(volume, error.reason());
@@ -142,6 +144,24 @@ impl Recovery<'_> {
              start it without. This command can be repeated.",
             unfinished.lines.join("\n  ")
         )))
+    }
+
+    /// A new node opens another session when it becomes a manager, which cuts off a restore that has just begun. A restore
+    /// that fails changes nothing, so one that fails early is repeated.
+    async fn restore_with_retries(
+        &self,
+        volume: &LostVolume,
+        node: &Successor,
+    ) -> Result<(), CliError> {
+        let begun = Instant::now();
+        for pause in RESTORE_PAUSES {
+            let result = self.restore(volume, node).await;
+            if result.is_ok() || begun.elapsed() > RETRY_TIMEOUT {
+                return result;
+            }
+            tokio::time::sleep(pause).await;
+        }
+        self.restore(volume, node).await
     }
 
     async fn restore(&self, volume: &LostVolume, node: &Successor) -> Result<(), CliError> {
