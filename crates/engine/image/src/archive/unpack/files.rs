@@ -126,21 +126,14 @@ pub(super) fn write_file<R: Read>(
     archive: &mut Reader<R>,
     entry: &Entry,
     attributes: &Attributes,
-) -> Result<OwnedFd, EntryError> {
+) -> Result<(), EntryError> {
     let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::NOFOLLOW | OFlags::CLOEXEC;
     let file = rfs::openat(dir, name, flags, Mode::RUSR | Mode::WUSR)?;
     let file = std::fs::File::from(file);
     archive.copy_to(entry, &file)?;
     let file = OwnedFd::from(file);
     attributes.set_open(&file)?;
-    rfs::futimens(&file, &attributes.late.times)?;
-    Ok(file)
-}
-
-/// Has the kernel begin to write a new file to the disk, without waiting for it. This advice drops only clean pages, so
-/// the file stays in memory.
-pub(super) fn begin_writeback(file: &OwnedFd) {
-    let _ = rfs::fadvise(file, 0, None, rfs::Advice::DontNeed);
+    Ok(rfs::futimens(&file, &attributes.late.times)?)
 }
 
 /// Removes an earlier entry of the same name, also a directory.

@@ -10,15 +10,12 @@ use rustix::io::Errno;
 use tar::EntryType;
 
 use super::files::{
-    EntryError, WHITEOUT, begin_writeback, hide, make_directory, make_special, remove_hidden,
-    remove_if_there, target_of, write_file,
+    EntryError, WHITEOUT, hide, make_directory, make_special, remove_hidden, remove_if_there,
+    target_of, write_file,
 };
 use super::{UnpackError, UnpackMode};
 use crate::archive::attributes::{Attributes, DeferredAttributes};
 use crate::archive::{Entry, OwnerMap, Reader};
-
-/// A layer is synced when it is complete. Files of this size go to the disk meanwhile; smaller ones are cheaper together.
-const EARLY_WRITEBACK_BYTES: u64 = 64 << 10;
 
 pub(super) struct Target {
     root: OwnedFd,
@@ -120,10 +117,7 @@ impl Target {
             }
             EntryType::Regular | EntryType::Continuous | EntryType::GNUSparse => {
                 remove_if_there(dir, name)?;
-                let file = write_file(dir, name, archive, entry, &attributes)?;
-                if matches!(self.style, UnpackMode::Layer) && entry.size >= EARLY_WRITEBACK_BYTES {
-                    begin_writeback(&file);
-                }
+                write_file(dir, name, archive, entry, &attributes)?;
                 return Ok(entry.size);
             }
             EntryType::Link => {
