@@ -162,7 +162,7 @@ async fn await_ready(
     let deadline = Instant::now() + READY_TIMEOUT;
     while Instant::now() < deadline {
         let node: Node = get(managers, &path).await.unwrap_or_default();
-        if node.is_ready() && (!as_manager || node.is_reachable_manager()) {
+        if node.is_ready() && (!as_manager || is_working_manager(server, &node).await) {
             let (name, role) = (&node.description.hostname, &node.spec.role);
             server.report(&format!("it is the {role} {name}, at {}", node.status.addr));
             return Ok(node);
@@ -172,6 +172,15 @@ async fn await_ready(
     Err(server.error(
         "the node does not become ready: see `skep swarm doctor`, and `journalctl -u skep` there",
     ))
+}
+
+/// The others reach a new manager before it has started. Only when it has does its node end the session that it had as a
+/// worker, and with it all requests to its engine.
+async fn is_working_manager(server: &Server, node: &Node) -> bool {
+    node.is_reachable_manager()
+        && get::<Info>(&server.client(), "/info")
+            .await
+            .is_ok_and(|info| info.swarm.control_available)
 }
 
 #[cfg(test)]

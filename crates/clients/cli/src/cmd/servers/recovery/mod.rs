@@ -29,8 +29,6 @@ use crate::grammar::Matches;
 
 /// For a change that the leader refuses while it is busy with the one before.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
-/// The pauses between the attempts to restore a volume.
-const RESTORE_PAUSES: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(4)];
 
 pub(super) struct Recovery<'a> {
     /// It leads to the swarm's managers.
@@ -98,7 +96,7 @@ impl Recovery<'_> {
                     "{} has another node's volume of that name",
                     node.hostname
                 ))),
-                None => self.restore_with_retries(volume, node).await,
+                None => self.restore(volume, node).await,
             };
             if let Err(error) = result {
                 unfinished.add(volume, error.reason());
@@ -146,24 +144,6 @@ impl Recovery<'_> {
         )))
     }
 
-    /// A new node opens another session when it becomes a manager, which cuts off a restore that has just begun. A restore
-    /// that fails changes nothing, so one that fails early is repeated.
-    async fn restore_with_retries(
-        &self,
-        volume: &LostVolume,
-        node: &Successor,
-    ) -> Result<(), CliError> {
-        let begun = Instant::now();
-        for pause in RESTORE_PAUSES {
-            let result = self.restore(volume, node).await;
-            if result.is_ok() || begun.elapsed() > RETRY_TIMEOUT {
-                return result;
-            }
-            tokio::time::sleep(pause).await;
-        }
-        self.restore(volume, node).await
-    }
-
     async fn restore(&self, volume: &LostVolume, node: &Successor) -> Result<(), CliError> {
         let (id, repository, has_secret) = match &volume.source {
             DataSource::Present | DataSource::Replicas { .. } => return Ok(()),
@@ -175,6 +155,9 @@ impl Recovery<'_> {
                 ..
             } => (id, repository, *has_secret),
         };
+        // A node that has just become a manager is opening a new session, and the restore goes through that.
+        let version = format!("/nodes/{}/engine/version", node.node_id);
+        retry(|| async { self.context.client.get(&version).await.map(drop) }).await?;
         let query = [
             ("node", node.node_id.as_str()),
             ("volume", &volume.name),
