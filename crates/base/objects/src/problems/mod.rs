@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::facts::{NodeFacts, ServiceFacts};
 pub use self::groups::list;
-pub use self::nodes::{FULL_DISK_ADVICE, FULL_PERCENT};
+pub use self::nodes::{FULL_DISK_ADVICE, FULL_PERCENT, spare_managers};
 use crate::task_row::TaskRow;
 
 /// The error of a container that was running when its host went down.

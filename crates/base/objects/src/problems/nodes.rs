@@ -38,12 +38,20 @@ pub(super) fn problems(nodes: &[NodeFacts]) -> Vec<Problem> {
     found
 }
 
+/// How many more managers the quorum can lose. `None` if it is lost. A manager whose node is down still votes while the
+/// others reach it.
+pub fn spare_managers(nodes: &[NodeFacts]) -> Option<usize> {
+    let managers = nodes.iter().filter_map(|node| node.is_reachable);
+    let unreachable = managers.clone().filter(|is_reachable| !is_reachable);
+    (managers.count().saturating_sub(1) / 2).checked_sub(unreachable.count())
+}
+
 fn managers(nodes: &[NodeFacts]) -> Option<Problem> {
     let all = nodes.iter().filter(|node| node.is_reachable.is_some());
     let is_gone = |node: &&NodeFacts| node.is_reachable == Some(false) || node.state == "down";
-    let gone: Vec<&NodeFacts> = all.clone().filter(is_gone).collect();
+    let gone: Vec<&NodeFacts> = all.filter(is_gone).collect();
     let names = super::groups::list(gone.iter().map(|node| node.name.as_str()));
-    let spare = (all.count().saturating_sub(1) / 2).checked_sub(gone.len());
+    let spare = spare_managers(nodes);
     (!gone.is_empty()).then(|| Problem {
         level: Level::Bad,
         text: match gone.len() {

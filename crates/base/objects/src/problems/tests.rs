@@ -275,6 +275,13 @@ fn nodes_that_are_gone_or_full_are_named() {
     ];
     let why = &problems(&two_lost, &[], &[], NOW)[0].why;
     assert!(why.starts_with("the quorum is lost"), "{why}");
+    let one_still_votes = [
+        nodes[0].clone(),
+        node("m2", "down", Some(true), 0),
+        nodes[2].clone(),
+    ];
+    let why = &problems(&one_still_votes, &[], &[], NOW)[0].why;
+    assert!(why.starts_with("if one more is lost"), "{why}");
 }
 
 #[test]

@@ -8,7 +8,7 @@ use skep_manager::{
     Diagnostics, LeaderService, LocalManager, ReadHooks, Reference, Term, WriteHooks,
 };
 use skep_objects::SMTP_SECRET_LABEL;
-use skep_objects::problems::{NodeFacts, Problem};
+use skep_objects::problems::{NodeFacts, Problem, spare_managers};
 use skep_objects::swarmkit::ListNodesRequest;
 use skep_store::{Store, View};
 use skep_supervisor::{Degradation, ServiceError, StatusHandle};
@@ -122,9 +122,8 @@ impl Alerts {
             }
             let (problems, status) = match source {
                 Source::Leader(term, status) => match problems(term).await {
-                    Ok(problems) => (problems, Some(status)),
-                    // Without the nodes, their problems would be sent as resolved.
-                    Err(_) => continue,
+                    Some(problems) => (problems, Some(status)),
+                    None => continue,
                 },
                 Source::Manager(manager) => (lost_quorum(manager, &mut leaderless), None),
             };
@@ -165,19 +164,24 @@ impl Alerts {
     }
 }
 
-async fn problems(term: &Term) -> Result<Vec<Problem>, tonic::Status> {
+/// `None` if the leader cannot tell. Without the nodes, their problems would be sent as resolved. And a leader that hears no
+/// majority is about to step down, after which [`lost_quorum`] tells a lost quorum from an election.
+async fn problems(term: &Term) -> Option<Vec<Problem>> {
     let nodes = term
         .control
         .list_nodes(tonic::Request::new(ListNodesRequest::default()))
-        .await?;
+        .await
+        .ok()?;
     let nodes = nodes.into_inner().nodes;
+    spare_managers(&Vec::from_iter(nodes.iter().map(NodeFacts::of)))?;
     let view = term.store.view();
     let mut of_leader = term.services.leader_problems(&view, &term.engines);
     // A failed channel cannot report itself.
     of_leader.retain(|problem| problem.source != NAME);
-    Ok(term
-        .services
-        .problems(&view, &nodes, &term.engines.loads(), of_leader))
+    Some(
+        term.services
+            .problems(&view, &nodes, &term.engines.loads(), of_leader),
+    )
 }
 
 fn lost_quorum(manager: &LocalManager, leaderless: &mut Leaderless) -> Vec<Problem> {
