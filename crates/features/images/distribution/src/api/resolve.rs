@@ -19,7 +19,7 @@ pub struct Resolved {
     pub is_confirmed: bool,
     /// When the newest tag in the swarm was set.
     pub tag_nanos: i64,
-    /// The image was built on another node, which may have the only copy.
+    /// The image was built on another node, which may have the only copy because no service runs it yet.
     pub is_built_elsewhere: bool,
     pub warning: Option<String>,
 }
@@ -177,7 +177,7 @@ async fn in_swarm(
             is_from_registry,
             is_confirmed: false,
             tag_nanos,
-            is_built_elsewhere: tag.node.is_some() && tag.info.is_built,
+            is_built_elsewhere: tag.node.is_some() && tag.info.is_built && same.is_none(),
             warning,
         });
     }
