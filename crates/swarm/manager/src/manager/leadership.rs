@@ -11,7 +11,7 @@ use skep_plugin::Plugins;
 use skep_rpc::NodeIdentity;
 use skep_store::{
     Store,
-    raft::{Membership, RaftNode},
+    raft::{Health, Membership, RaftNode},
 };
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -97,8 +97,8 @@ impl Leadership {
             let deposed = stop.child_token();
             let watcher = until_deposed(self.node.status(), term, deposed.clone());
             let lead = self.lead(&deposed, followed);
-            tokio::join!(watcher, lead);
-            info!(term, "this manager is no longer the leader");
+            let (reason, ()) = tokio::join!(watcher, lead);
+            info!(term, reason, "this manager is no longer the leader");
         }
     }
 
@@ -195,17 +195,29 @@ impl Leadership {
     }
 }
 
-/// Cancels `deposed` when the member no longer leads this term.
+/// Cancels `deposed` when the member no longer leads this term. Returns the reason, for the log.
 async fn until_deposed(
     mut status: watch::Receiver<skep_store::raft::RaftStatus>,
     term: u64,
     deposed: CancellationToken,
-) {
+) -> &'static str {
     let over = status.wait_for(|status| !status.is_leading || status.term != term);
-    tokio::select! {
-        () = deposed.cancelled() => {}
-        _ = over => deposed.cancel(),
-    }
+    let reason = match deposed.run_until_cancelled(over).await {
+        None | Some(Err(_)) => "it is stopping",
+        Some(Ok(status)) => match status.health {
+            Health::Running if status.term == term => {
+                "no majority of the managers has answered in time"
+            }
+            Health::Running => "an election or a handover has begun",
+            Health::Stopped => "it is stopping",
+            Health::Removed => "it was removed from the quorum",
+            Health::ReadOnly(_) | Health::Hanging | Health::Failed(_) => {
+                "its disk is full, hangs or has failed"
+            }
+        },
+    };
+    deposed.cancel();
+    reason
 }
 
 fn peers(membership: &Membership) -> Vec<WeightedPeer> {
