@@ -3,6 +3,7 @@
 mod access;
 mod confinement;
 mod deployer;
+mod elections;
 mod followed_images;
 mod previews;
 mod pushes;

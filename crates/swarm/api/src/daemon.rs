@@ -76,7 +76,8 @@ impl Daemon {
         Ok(self.swarm.control()?)
     }
 
-    /// A gRPC channel to this node's manager, which forwards calls to the leader.
+    /// A gRPC channel to this node's manager, which forwards calls to the leader. [`crate::call_leader`] repeats a call
+    /// during an election.
     pub fn leader(&self) -> Result<Channel> {
         let channel = skep_rpc::connect_local(&self.swarm.local_dialer()?);
         channel.map_err(|error| ApiError::unavailable(error.to_string()))

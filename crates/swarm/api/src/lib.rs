@@ -25,6 +25,7 @@ pub use feature::{Feature, Setup};
 pub use operation::Operation;
 pub use route::Route;
 pub use service_change::{ChangeKind, ServiceChange};
+pub use skep_manager::call_leader;
 pub use skep_node::Finding;
 pub use skep_objects::api::role::Role;
 #[doc(hidden)]

@@ -6,6 +6,9 @@ use parking_lot::RwLock;
 use skep_store::Store;
 use tonic::Status;
 
+/// The end of the error for a missing part.
+const MISSING: &str = " is stopped";
+
 /// A part that exists only while this manager leads. gRPC services live as long as the manager, and
 /// find the current part here.
 #[derive(Debug)]
@@ -40,8 +43,13 @@ impl<T> LeaderPart<T> {
     /// Returns the part. The error makes callers look for another manager.
     pub fn get(&self) -> Result<Arc<T>, Status> {
         let part = self.part.read().clone();
-        part.ok_or_else(|| Status::aborted(format!("{} is stopped", self.name)))
+        part.ok_or_else(|| Status::aborted(format!("{}{MISSING}", self.name)))
     }
+}
+
+/// Whether this is the error of [`LeaderPart::get`]: the manager has not begun its term yet, or has ended it.
+pub(crate) fn is_missing(status: &Status) -> bool {
+    status.code() == tonic::Code::Aborted && status.message().ends_with(MISSING)
 }
 
 /// The store. It exists once this manager's raft member has started, which is after its services.

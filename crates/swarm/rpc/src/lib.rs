@@ -49,7 +49,7 @@ pub use client::{
     connect_lazy, connect_local, was_never_sent,
 };
 pub use control_socket::remove_task;
-pub use forward::{ForwardLayer, Leader, LeaderLink};
+pub use forward::{ForwardLayer, Leader, LeaderLink, NOT_FORWARDED};
 pub use host_probe::host_answers;
 pub use identity::tls::TlsError;
 pub use identity::{

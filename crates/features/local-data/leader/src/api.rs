@@ -1,7 +1,8 @@
 //! Registers the feature, with its routes.
 
 use skep_api::{
-    ApiError, Call, Feature, Response, Result, Role, Route, ServiceChange, Setup, call, lookup,
+    ApiError, Call, Feature, Response, Result, Role, Route, ServiceChange, Setup, call,
+    call_leader, lookup,
 };
 use skep_async_trait::async_trait;
 use skep_manager::local_data;
@@ -74,19 +75,21 @@ async fn begin_move(mut call: Call, id: &str) -> Result<Response> {
     let service = lookup::service(&manager, id).await?;
     request.node = lookup::node(&manager, &request.node).await?.id;
     let text = serde_json::to_vec(&(service.id, request)).unwrap_or_default();
-    DataMovesClient::new(call.api.leader()?)
-        .begin(text)
-        .await
-        .map_err(explain)?;
+    call_leader(call.api.leader()?, text, |leader, text| async {
+        DataMovesClient::new(leader).begin(text).await
+    })
+    .await
+    .map_err(explain)?;
     call::ok(&serde_json::json!({}))
 }
 
 async fn locate(call: Call, id: &str) -> Result<Response> {
     let service = lookup::service(&call.api.manager()?, id).await?;
-    let text = DataMovesClient::new(call.api.leader()?)
-        .locate(service.id)
-        .await
-        .map_err(explain)?;
+    let text = call_leader(call.api.leader()?, service.id, |leader, id| async {
+        DataMovesClient::new(leader).locate(id).await
+    })
+    .await
+    .map_err(explain)?;
     let located = serde_json::from_slice::<Vec<SlotData>>(text.get_ref());
     call::ok(&located.map_err(|error| ApiError::internal(error.to_string()))?)
 }

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use skep_api::Role::{Operator, Viewer};
 use skep_api::{
     ApiError, Call, ChangeKind, Daemon, Feature, Finding, Response, Result, Route, ServiceChange,
-    Setup, call, lookup,
+    Setup, call, call_leader, lookup,
 };
 use skep_async_trait::async_trait;
 use skep_objects::canary::CanaryMode;
@@ -172,9 +172,12 @@ async fn import(mut call: Call) -> Result<Response> {
 
 async fn execute(call: Call, command: Command) -> Result<Response> {
     call.api.manager()?;
-    let mut leader = CertificatesClient::new(call.api.leader()?);
     let json = json!(command).to_string();
-    let answer = tokio::time::timeout(LEADER_TIMEOUT, leader.execute(CertificateMessage { json }))
+    let message = CertificateMessage { json };
+    let asked = call_leader(call.api.leader()?, message, |leader, message| async {
+        CertificatesClient::new(leader).execute(message).await
+    });
+    let answer = tokio::time::timeout(LEADER_TIMEOUT, asked)
         .await
         .map_err(|_| ApiError::unavailable("the leader does not answer"))?
         .map_err(|status| match status.code() {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use http::StatusCode;
 use serde::Deserialize;
-use skep_api::{ApiError, Call, Response, call, lookup};
+use skep_api::{ApiError, Call, Response, call, call_leader, lookup};
 use skep_manager::support::{ControlError, LeaderPart};
 use skep_objects::skep_v1::{MaintenanceRequest, PromoteRequest, RoutingDone};
 use skep_rpc::skep_v1::routing_client::RoutingClient;
@@ -89,13 +89,20 @@ pub(super) async fn set_maintenance(
         service_id: lookup::service(&call.api.manager()?, service).await?.id,
         text: text.to_owned(),
     };
-    let done = answer(RoutingClient::new(call.api.leader()?).set_maintenance(request)).await?;
+    let asked = call_leader(call.api.leader()?, request, |leader, request| async {
+        RoutingClient::new(leader).set_maintenance(request).await
+    });
+    let done = answer(asked).await?;
     call::ok(&serde_json::json!({"Unreached": done.get_ref().unreached}))
 }
 
 pub(super) async fn promote(call: Call, service: &str) -> skep_api::Result<Response> {
     let service_id = lookup::service(&call.api.manager()?, service).await?.id;
-    answer(RoutingClient::new(call.api.leader()?).promote(PromoteRequest { service_id })).await?;
+    let request = PromoteRequest { service_id };
+    let asked = call_leader(call.api.leader()?, request, |leader, request| async {
+        RoutingClient::new(leader).promote(request).await
+    });
+    answer(asked).await?;
     Ok(call::empty(StatusCode::NO_CONTENT))
 }
 

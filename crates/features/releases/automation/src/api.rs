@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use skep_api::Role::{Operator, Viewer};
 use skep_api::{
     ApiError, Call, ChangeKind, Feature, Response, Result, Route, ServiceChange, Setup, call,
+    call_leader,
 };
 use skep_async_trait::async_trait;
 use skep_objects::automation::follow::Follow;
@@ -202,9 +203,11 @@ async fn send(call: &Call, stack: &str, action: Action) -> Result<Value> {
         stack: stack.to_owned(),
         action
     });
-    let answer = StackAutomationClient::new(call.api.leader()?)
-        .call(request.to_string().into_bytes())
-        .await;
+    let text = request.to_string().into_bytes();
+    let answer = call_leader(call.api.leader()?, text, |leader, text| async {
+        StackAutomationClient::new(leader).call(text).await
+    })
+    .await;
     serde_json::from_slice(answer.map_err(explain)?.get_ref())
         .map_err(|error| ApiError::internal(error.to_string()))
 }

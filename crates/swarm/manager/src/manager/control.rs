@@ -8,24 +8,19 @@ use std::{
 };
 
 use futures::future::BoxFuture;
-use skep_async::Backoff;
 use skep_objects::swarmkit::*;
 use skep_rpc::{Leader, LeaderLink as _, swarmkit::control_server::Control};
 use skep_store::CommitError;
-use tonic::{Code, Request, Response, Status};
+use tonic::{Request, Response, Status};
 
 use super::own_writes::await_applied;
+use crate::leader_call::{RETRY_TIMEOUT, retry_pauses, was_not_taken};
 use crate::{control::ControlServer, metrics::Counters, raft::Quorum};
 
 /// The service's name in the protocol.
 const SERVICE_NAME: &str = "docker.swarmkit.v1.Control";
-/// How long a request that reaches no leader is repeated. A follower that has seen delays forwards to a former leader for
-/// up to 20 s.
-const RETRY_TIMEOUT: Duration = Duration::from_secs(25);
-/// The same if this manager's disk is full, because it then learns of no new leader.
+/// Replaces [`RETRY_TIMEOUT`] if this manager's disk is full, because it then learns of no new leader.
 const FULL_DISK_RETRY_TIMEOUT: Duration = Duration::from_secs(3);
-const FIRST_RETRY_PAUSE: Duration = Duration::from_millis(100);
-const MAX_RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// How long requests keep waiting after the first one has found no leader.
 const STALL_TOLERANCE: Duration = Duration::from_secs(10);
@@ -92,15 +87,6 @@ fn is_answered_here(method: &str, quorum: &Quorum) -> bool {
     ANSWERED_WITHOUT_LEADER.contains(&method) || is_read(method) && quorum.disk_problem().is_some()
 }
 
-/// Whether the request had no effect, so that it can be repeated.
-fn was_not_taken(status: &Status) -> bool {
-    // Released leaders send the same code for a write with an unknown outcome, so only the text differs.
-    let is = |error: CommitError| status.message().contains(&error.to_string());
-    skep_rpc::was_never_sent(status)
-        || status.code() == Code::Unavailable
-            && (is(CommitError::NotLeader) || is(CommitError::Transferring))
-}
-
 /// Whether the request may have had an effect. A status that the leader has sent has no source.
 fn is_outcome_unknown(status: &Status) -> bool {
     let is = |error: CommitError| status.message().contains(&error.to_string());
@@ -156,7 +142,7 @@ impl ForwardingControl {
     {
         Box::pin(async move {
             let _timer = Timer(&self.counters, Instant::now());
-            let mut backoff = Backoff::polling(FIRST_RETRY_PAUSE, MAX_RETRY_PAUSE);
+            let mut backoff = retry_pauses();
             let (mut failed_at, mut may_be_applied) = (None::<Instant>, false);
             loop {
                 let leader = match self.leader(method, failed_at.is_some()).await {
@@ -272,16 +258,6 @@ forward! {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_refusals_of_released_leaders_are_recognised() {
-        let is_repeated = |text| was_not_taken(&Status::unavailable(text));
-        assert!(is_repeated("this manager is not the leader of the swarm"));
-        assert!(is_repeated(
-            "leadership is being transferred to another manager"
-        ));
-        assert!(!is_repeated("leadership was lost"));
-    }
 
     #[test]
     fn only_a_lost_leadership_or_a_stop_leaves_the_outcome_of_a_write_unknown() {

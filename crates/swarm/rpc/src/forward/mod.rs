@@ -32,6 +32,9 @@ const ORG: HeaderName = HeaderName::from_static("forwarded_cert_org");
 const OU: HeaderName = HeaderName::from_static("forwarded_cert_ou");
 const ADDR: HeaderName = HeaderName::from_static("remote_addr");
 
+/// The message of the error for a call that was not sent, because the connection to the leader has failed.
+pub const NOT_FORWARDED: &str = "there is no connection to the leader";
+
 /// The original caller of a forwarded call, as the forwarding manager names it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CallOrigin {
@@ -239,7 +242,13 @@ async fn ask(
 }
 
 async fn call(mut channel: Channel, request: Request<Body>) -> Result<Response<Body>, Status> {
-    let unavailable = |e: tonic::transport::Error| Status::unavailable(format!("leader: {e}"));
+    let unavailable = |error: tonic::transport::Error| {
+        let text = format!("leader: {error}");
+        if crate::was_never_sent(&Status::from_error(Box::new(error))) {
+            return Status::unavailable(NOT_FORWARDED);
+        }
+        Status::unavailable(text)
+    };
     std::future::poll_fn(|cx| channel.poll_ready(cx))
         .await
         .map_err(unavailable)?;

@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use skep_api::Role::{Operator, Viewer};
 use skep_api::{
     ApiError, Call, ChangeKind, Feature, Program, Response, Result, Route, ServiceChange, Setup,
-    call, task_output,
+    call, call_leader, task_output,
 };
 use skep_async_trait::async_trait;
 use skep_objects::capabilities::Capability;
@@ -232,7 +232,10 @@ async fn send<T: DeserializeOwned>(call: &Call, stack: &str, action: Action) -> 
         deployer,
     })
     .map_err(internal)?;
-    let answer = ReleasesClient::new(call.api.leader()?).submit(text).await;
+    let answer = call_leader(call.api.leader()?, text, |leader, text| async {
+        ReleasesClient::new(leader).submit(text).await
+    })
+    .await;
     serde_json::from_slice(answer.map_err(explain)?.get_ref()).map_err(internal)
 }
 
@@ -244,7 +247,10 @@ async fn list(call: &Call, stack: &str, number: Option<u64>) -> Result<Vec<Relea
         after_lines: call.query.strict("after")?,
     };
     let text = serde_json::to_vec(&query).map_err(internal)?;
-    let answer = ReleasesClient::new(call.api.leader()?).list(text).await;
+    let answer = call_leader(call.api.leader()?, text, |leader, text| async {
+        ReleasesClient::new(leader).list(text).await
+    })
+    .await;
     serde_json::from_slice(answer.map_err(explain)?.get_ref()).map_err(internal)
 }
 

@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use serde::Deserialize;
 use serde_json::Value;
-use skep_api::{ApiError, Call, Manager, Response, Result, ask, call, lookup};
+use skep_api::{ApiError, Call, Manager, Response, Result, ask, call, call_leader, lookup};
 use skep_lease::conversion::Promotion;
 use skep_lease::replica_set::is_replicated;
 use skep_lease::{ReplicaSet, VolumeRecord as _};
@@ -67,9 +67,11 @@ pub async fn promote(mut call: Call) -> Result<Response> {
         volumes,
         is_forced: request.force,
     };
-    let channel = call.api.leader()?;
     let text = serde_json::to_vec(&promotion).unwrap_or_default();
-    PromotionsClient::new(channel).begin(text).await?;
+    call_leader(call.api.leader()?, text, |leader, text| async {
+        PromotionsClient::new(leader).begin(text).await
+    })
+    .await?;
     for (volume, _) in &promotion.volumes {
         await_end(&manager, volume, &promotion.id).await?;
     }
