@@ -18,6 +18,7 @@ mod plain;
 mod program;
 mod registry;
 mod remap;
+mod runtime;
 mod serve;
 mod shutdown;
 mod signals;
@@ -153,10 +154,9 @@ fn run(flags: &FlagValues) -> Result<(), StartError> {
         std::fs::write("/proc/self/oom_score_adj", score.to_string())
             .map_err(|err| StartError::System("set oom_score_adj", err))?;
     }
-    let mut runtime = tokio::runtime::Builder::new_multi_thread();
-    runtime.thread_stack_size(skep_image::tree::WALK_STACK_BYTES);
-    let runtime = runtime.enable_all().thread_name("skep").build();
-    let runtime = runtime.map_err(|err| StartError::System("start threads", err))?;
+    let processors = std::thread::available_parallelism().map_or(1, usize::from);
+    let runtime =
+        runtime::build(processors).map_err(|err| StartError::System("start threads", err))?;
     let ended = match flags.flag("tear-down") {
         Some(true) => runtime.block_on(leave(config.engine)),
         _ => runtime.block_on(daemon(config, flags, &logging)),
