@@ -109,6 +109,27 @@ fn a_lost_quorum_is_sent_once_and_so_is_its_return() {
 }
 
 #[test]
+fn a_new_leader_repeats_the_alert_about_a_service() {
+    let mut cluster = Cluster::standard()
+        .start(env!("CARGO_BIN_EXE_skep"))
+        .unwrap();
+    let _server = start_server(&cluster.hosts[3]);
+    send_to(&cluster.hosts[0], "smtp+insecure", &cluster.hosts[3]);
+    let create = "service create -d --no-resolve-image --constraint node.hostname==host5 --name broken 127.0.0.1:1/none";
+    cluster.hosts[0].skep(&words(create)).ok();
+    let before = await_mail(&cluster.hosts[3], "❌ broken").len();
+    let leader = cluster.leader().unwrap();
+    cluster.hosts[leader].kill();
+    let name = &cluster.hosts[leader].name;
+    let mail = await_mail(&cluster.hosts[3], &format!("{name} does not answer"));
+    eventually("the alert is repeated", || {
+        let all = std::fs::read_to_string(cluster.hosts[3].dir.join("mail")).unwrap();
+        containing(all[before..].to_owned(), "❌ broken")
+    });
+    assert!(!mail.contains("quorum is lost"), "{mail}");
+}
+
+#[test]
 fn the_result_of_a_release_is_sent_once_if_the_user_asks_for_it() {
     let cluster = Cluster::standard()
         .start(env!("CARGO_BIN_EXE_skep"))

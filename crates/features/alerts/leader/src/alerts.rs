@@ -43,15 +43,6 @@ fn alerts(problem: &Problem) -> impl Iterator<Item = Alert> {
 }
 
 impl Firing {
-    /// What the previous leader has probably sent: the alerts about services. Its own failure is new, and so may be
-    /// a start without the data that was on its node.
-    pub fn of_previous_leader(problems: &[Problem]) -> Self {
-        let all = bad(problems)
-            .filter(|it| it.check != "volumes")
-            .flat_map(alerts);
-        Self(all.filter(|it| it.subject.kind == "services").collect())
-    }
-
     /// The changes to send, and the state after they were sent.
     pub fn compare(&self, problems: &[Problem]) -> (Changes, Self) {
         let mut now: BTreeSet<Alert> = bad(problems).flat_map(alerts).collect();
@@ -211,18 +202,5 @@ mod tests {
             (changes, firing) = firing.compare(&[web]);
             assert_eq!(!changes.is_empty(), is_sent, "step {step}");
         }
-    }
-
-    #[test]
-    fn a_new_leader_reports_the_previous_one_and_data_but_no_failing_service() {
-        let web = problem(Level::Bad, "services", &["web"]);
-        let manager = problem(Level::Bad, "nodes", &["m1"]);
-        let data = Problem {
-            check: "volumes".to_owned(),
-            ..web.clone()
-        };
-        let all = [web, manager.clone(), data.clone()];
-        let (changes, _) = Firing::of_previous_leader(&all).compare(&all);
-        assert_eq!(changes.begun, [manager, data]);
     }
 }

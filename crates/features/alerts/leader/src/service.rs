@@ -87,24 +87,14 @@ impl Alerts {
     }
 
     async fn follow_channel(&self, store: &Store, source: Source<'_>, channel: Channel) {
-        // With a channel from before this term, the previous leader has sent alerts.
-        let mut firing = channel
-            .destination(&store.view())
-            .is_none()
-            .then(Firing::default);
         while channel.wait_until_set(store).await {
-            self.send_while_set(store, source, channel, firing).await;
-            firing = Some(Firing::default());
+            self.send_while_set(store, source, channel).await;
         }
     }
 
-    async fn send_while_set(
-        &self,
-        store: &Store,
-        source: Source<'_>,
-        channel: Channel,
-        mut firing: Option<Firing>,
-    ) {
+    async fn send_while_set(&self, store: &Store, source: Source<'_>, channel: Channel) {
+        // A new leader cannot know what the previous one has sent, and a repeated alert is better than a missing one.
+        let mut firing = Firing::default();
         let mut backoff = Backoff::polling(CHECK_INTERVAL, MAX_RETRY_DELAY);
         let mut failure: Option<Failure> = None;
         let mut reported = RecentReports::default();
@@ -128,8 +118,7 @@ impl Alerts {
                 Source::Manager(manager) => (lost_quorum(manager, &mut leaderless), None),
             };
             let problems = reported.keep(problems, Instant::now());
-            let before = firing.get_or_insert_with(|| Firing::of_previous_leader(&problems));
-            let (changes, now) = before.compare(&problems);
+            let (changes, now) = firing.compare(&problems);
             if failure
                 .as_ref()
                 .is_some_and(|failed| failed.firing == now && Instant::now() < failed.retry_at)
@@ -139,7 +128,7 @@ impl Alerts {
             // The next attempt sends the changes that there are by then.
             let mut sent = destination.send(&changes, &self.0).await;
             if sent.is_ok() && matches!(source, Source::Leader(..)) {
-                before.clone_from(&now);
+                firing.clone_from(&now);
                 sent = notices::send(store, channel, &destination, &self.0).await;
             }
             if let Err(error) = sent {
@@ -157,7 +146,7 @@ impl Alerts {
             if let Some(status) = status.filter(|_| !changes.is_empty()) {
                 status.succeeded();
             }
-            *before = now;
+            firing = now;
             failure = None;
             backoff.reset();
         }
