@@ -235,7 +235,7 @@ fn time_left(
 }
 
 /// The slots that have to run on one node because of this source.
-fn sharers(view: &View, data: &DataUse) -> Read<Vec<(DataSlot, Claim)>> {
+pub fn sharers(view: &View, data: &DataUse) -> Read<Vec<(DataSlot, Claim)>> {
     if !data.is_shared {
         return Ok(Vec::new());
     }

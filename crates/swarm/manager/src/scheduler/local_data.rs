@@ -16,6 +16,7 @@ use skep_store::{Event, Object, TxError, View};
 use skep_template::task::service_name;
 
 use super::assign::ASSIGNED;
+use super::data_groups::node_for_group;
 use super::filter::{Refusal, Refusals, Requirements};
 use super::groups::with_problem;
 use super::nodes::{NodeIndex, NodeState};
@@ -100,7 +101,11 @@ impl Scheduler {
         };
         let is_allowed = |node: &Node| needs.kind.meets_constraints(node);
         let is_in_group = slot.uses.iter().any(|data| data.is_shared);
-        match decide(pass.tx, slot, task, &is_allowed, pass.now)? {
+        let mut decision = decide(pass.tx, slot, task, &is_allowed, pass.now)?;
+        if decision == Decision::Anywhere {
+            decision = node_for_group(pass.tx, slot)?.map_or(decision, Decision::Try);
+        }
+        match decision {
             Decision::Anywhere => self.place_without_data(task, is_in_group, pass),
             Decision::Wait(why, time) => {
                 let due = (time != Duration::MAX).then(|| pass.now.monotonic + time);

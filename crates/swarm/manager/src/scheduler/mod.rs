@@ -6,6 +6,7 @@
 mod assign;
 mod blocked_groups;
 pub mod constraint;
+mod data_groups;
 mod eligible_nodes;
 pub mod feasibility;
 pub mod filter;

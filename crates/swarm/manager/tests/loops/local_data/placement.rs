@@ -281,3 +281,24 @@ fn a_volume_that_is_named_after_its_node_is_not_left_behind() {
     assert_ne!(nodes(&sim, "db"), first);
     assert_eq!(located(&sim), []);
 }
+
+#[test]
+fn a_group_leaves_a_lost_node_for_one_that_suits_all_whichever_task_is_placed_first() {
+    for constrained in ["db", "web"] {
+        let member = |name: &'static str| {
+            move |spec: &mut ServiceSpec| {
+                label(spec, DATA_LABEL, "data");
+                if name == constrained {
+                    constrain(spec, "node.id!=n2");
+                }
+            }
+        };
+        let mut sim = database(member("db"));
+        create(&mut sim, "web", "data", member("web"));
+        add_load(&mut sim, "n3");
+        sim.set_node_state("n1", Down);
+        sim.advance(6 * MINUTE);
+        let placed = [nodes(&sim, "db"), nodes(&sim, "web")];
+        assert_eq!(placed, ["n3"; 2], "{constrained} has the constraint");
+    }
+}
