@@ -337,3 +337,31 @@ fn a_swarm_that_skep_has_created_returns_to_docker_once_nothing_is_in_the_way() 
     );
     swarm.adopt(0);
 }
+
+#[test]
+fn a_rollback_starts_a_container_whose_first_attachment_timed_out() {
+    let mut swarm = SwarmHosts::start(1, &skep_testkit::dockerd().unwrap());
+    swarm.init("");
+    swarm.script(
+        0,
+        "docker network create -d overlay --attachable shared
+         docker run -d --stop-signal KILL --name app --network shared $IMAGE sleep 9999",
+    );
+    swarm.adopt(0);
+    // dockerd leaves an attachment pending on a paused node.
+    let node = swarm.host(0).name.clone();
+    swarm.docker(0, &format!("node update --availability pause {node}"));
+    let mut rollback = swarm.adoption(0, &["--undo", "--force"]);
+    let rollback = rollback.stdout(Stdio::null()).stderr(Stdio::piped());
+    let rollback = rollback.spawn().unwrap();
+    swarm.moved.remove(&0);
+    eventually("dockerd refuses the start after the timeout", || {
+        let said = swarm.try_docker(0, "container inspect -f {{.State.Error}} app");
+        let is_refused = said.starts_with("network ") && said.contains("not found");
+        is_refused.then_some(()).ok_or(said)
+    });
+    swarm.docker(0, &format!("node update --availability active {node}"));
+    let rollback = rollback.wait_with_output().unwrap();
+    assert!(rollback.status.success(), "{rollback:?}");
+    assert_eq!(swarm.docker(0, "ps --format {{.Names}}"), "app");
+}

@@ -29,6 +29,9 @@ use crate::{copies, mounts, start, step, swarm, systemd, tree};
 const MIN_FREE_MB: u64 = 32;
 /// How long dockerd's agent takes to end the attachments that it finds at its start.
 const ATTACHMENT_CLEANUP: Duration = Duration::from_secs(2);
+/// How often a failed start is repeated if containers use swarm networks. One attachment that times out costs two starts:
+/// dockerd fails the next one with "network not found", and only then forgets the attachment.
+const ATTACHMENT_RETRIES: usize = 4;
 
 /// Rolls back. Returns findings for what Docker cannot take, and the differences that were not announced. skep's daemon runs
 /// before and after, even on failure. With `force`, it goes on despite [`obstacles`].
@@ -169,7 +172,10 @@ fn give_back(
     findings.extend(rollback.hand_over(host, &parts.images.by_id)?);
     let to_start: BTreeSet<String> = rollback.to_start.iter().cloned().collect();
     let mut unstarted = start::start_all(&host.dockerd, &to_start);
-    if needs_swarm && !unstarted.is_empty() {
+    for _ in 0..ATTACHMENT_RETRIES {
+        if !needs_swarm || unstarted.is_empty() {
+            break;
+        }
         // dockerd may remove a network together with skep's old attachment to it, while a container joins it.
         std::thread::sleep(ATTACHMENT_CLEANUP);
         unstarted = start::start_all(&host.dockerd, &to_start);
