@@ -11,6 +11,9 @@ use crate::{Figures, Times, Unit, ask};
 
 const MANY: Duration = Duration::from_secs(600);
 const TIMES: usize = 11;
+/// With a digest, as Docker's CLI sends it. For a tag, each request would wait for a registry that does not exist.
+const IMAGE: &str = "registry.example.com/team/web:1.27.3@sha256:\
+    0a399eb16751829e1af26fea27b20c3ec28d7ab1fb72182879dcae1cca21206a";
 
 /// Makes services in two steps, and asks after each.
 pub fn lists(host: &Host, quick: bool, figures: &mut Figures) -> Result<()> {
@@ -58,7 +61,7 @@ fn create(host: &Host, number: usize, replicas: usize) -> Result<String> {
         "Labels": {"com.docker.stack.namespace": "bench", "team": "web"},
         "TaskTemplate": {
             "ContainerSpec": {
-                "Image": "registry.example.com/team/web:1.27.3",
+                "Image": IMAGE,
                 "Env": ["LOG_LEVEL=info", "DATABASE=db.internal:5432"],
             },
             "Placement": {"Constraints": ["node.labels.nowhere==1"]},
