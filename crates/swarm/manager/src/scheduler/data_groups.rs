@@ -13,15 +13,16 @@ use crate::data_location::slot::DataSlot;
 use crate::transitions::is_live;
 use crate::volumes::replicated::state;
 
-/// The first task of a group chooses the node for all, so it has to meet the constraints of all. If only the others have
-/// any, this returns a node that meets them: the project's home, or else the emptiest.
+/// The first task of a group chooses the node for all, so it has to meet the constraints of all. If the others have any
+/// that it lacks, this returns a node that meets all: the project's home, or else the emptiest.
 pub(super) fn node_for_group(view: &View, first: &DataSlot) -> Result<Option<String>, TxError> {
-    let mut of_group = Vec::new();
+    let own = constraints(first);
+    let mut of_group = own.clone();
     for data in &first.uses {
         let members = sharers(view, data)?;
         of_group.extend(members.iter().flat_map(|(slot, _)| constraints(slot)));
     }
-    if of_group.is_empty() || !constraints(first).is_empty() {
+    if of_group.iter().all(|constraint| own.contains(constraint)) {
         return Ok(None);
     }
     let suits_all = |node: &&Arc<Node>| {

@@ -284,21 +284,28 @@ fn a_volume_that_is_named_after_its_node_is_not_left_behind() {
 
 #[test]
 fn a_group_leaves_a_lost_node_for_one_that_suits_all_whichever_task_is_placed_first() {
-    for constrained in ["db", "web"] {
-        let member = |name: &'static str| {
+    // The constraints of the two members. Only n3 meets both, although n2 has less load.
+    let cases = [
+        (Some("node.id!=n2"), None),
+        (None, Some("node.id!=n2")),
+        (Some("node.id!=n2"), Some("node.id!=n9")),
+        (Some("node.id!=n9"), Some("node.id!=n2")),
+    ];
+    for (of_db, of_web) in cases {
+        let member = |constraint: Option<&'static str>| {
             move |spec: &mut ServiceSpec| {
                 label(spec, DATA_LABEL, "data");
-                if name == constrained {
-                    constrain(spec, "node.id!=n2");
+                if let Some(constraint) = constraint {
+                    constrain(spec, constraint);
                 }
             }
         };
-        let mut sim = database(member("db"));
-        create(&mut sim, "web", "data", member("web"));
+        let mut sim = database(member(of_db));
+        create(&mut sim, "web", "data", member(of_web));
         add_load(&mut sim, "n3");
         sim.set_node_state("n1", Down);
         sim.advance(6 * MINUTE);
         let placed = [nodes(&sim, "db"), nodes(&sim, "web")];
-        assert_eq!(placed, ["n3"; 2], "{constrained} has the constraint");
+        assert_eq!(placed, ["n3"; 2], "db: {of_db:?}, web: {of_web:?}");
     }
 }
