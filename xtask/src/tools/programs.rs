@@ -12,15 +12,15 @@ pub const NEXTEST_VERSION: &str = "0.9.132";
 
 const PYPI: [&str; 12] = [
     // The client for conda-forge.
-    "py-rattler==0.30.0",
-    "docker==7.1.0",
+    "py-rattler==0.30.2",
+    "docker==7.2.0",
     // docker-py attaches by websocket with it.
-    "websocket-client==1.8.0",
+    "websocket-client==1.9.2",
     "ansible-core==2.19.14",
     // An ACME CA.
     "acme2certifier==0.46.3",
     // Backends and clients for the reverse proxy.
-    "grpcio==1.85.1",
+    "grpcio==1.86.1",
     "websockets==17.4",
     "django==5.2.20",
     "gunicorn==27.0.1",
@@ -38,7 +38,7 @@ const CONDA: [&str; 10] = [
     "actionlint==1.7.12",
     "docker-cli==28.3.1",
     "docker-compose==5.5.1",
-    "nodejs==20.20.2",
+    "nodejs==26.10.0",
     "rclone==1.73.3",
     "minio-server==2025.01.20.14.49.07",
     "traefik==3.7.1",
@@ -49,9 +49,9 @@ const CONDA: [&str; 10] = [
 /// The programs of conda-forge that tests find in `PATH`, before Debian's.
 const IN_PATH: [&str; 3] = ["docker", "node", "npm"];
 const NPM: [&str; 3] = [
-    "dockerode@4.0.8",
-    "testcontainers@11.7.1",
-    "typescript@4.8.4",
+    "dockerode@5.0.1",
+    "testcontainers@12.2.4",
+    "typescript@7.1.2",
 ];
 
 const CONDA_INSTALL: &str = r#"

@@ -128,7 +128,7 @@ export function openSocket(path, onBytes, onEnd, onText) {
     onEnd?.(close.reason, status);
   };
   return {
-    /** @param {string | Uint8Array} data */
+    /** @param {string | Uint8Array<ArrayBuffer>} data */
     send: (data) => {
       if (socket.readyState === WebSocket.OPEN) socket.send(data);
     },
@@ -163,6 +163,7 @@ export function splitJsonLines(onValue) {
  * @returns {(bytes: Uint8Array) => void}
  */
 export function splitFrames(isPlain, onFrame) {
+  /** @type {Uint8Array} */
   let kept = new Uint8Array(0);
   return (bytes) => {
     if (isPlain) return onFrame(1, bytes);

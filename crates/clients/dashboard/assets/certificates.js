@@ -24,7 +24,7 @@ import {
 } from "./ui.js";
 
 /**
- * @typedef {{ ID: string, Domains: string[], Source: keyof SOURCES, Issuer: string, NotBefore: string,
+ * @typedef {{ ID: string, Domains: string[], Source: keyof typeof SOURCES, Issuer: string, NotBefore: string,
  *   NotAfter: string, RenewAt: string, Status: string, InUse: boolean, Secret: string, Error: string,
  *   Renewing: boolean }} Certificate
  */

@@ -33,6 +33,7 @@ export const logView = (source) =>
 /**
  * @template {keyof HTMLElementTagNameMap} T
  * @param {T} tag @param {Partial<HTMLElementTagNameMap[T]>} [values] @param {string} [label] for screen readers
+ * @returns {HTMLElementTagNameMap[T]}
  */
 function create(tag, values = {}, label = "") {
   const element = Object.assign(document.createElement(tag), values);

@@ -33,6 +33,7 @@ function joinBytes(parts) {
  */
 function createReader(stream, onProgress) {
   const reader = stream.getReader();
+  /** @type {Uint8Array} */
   let kept = new Uint8Array(0);
   return {
     /** The next bytes, and less than that only at the end. */
