@@ -13,7 +13,7 @@ use crate::command::{cargo, output, repository};
 use crate::fuzz::COUNTERS;
 
 /// The Rust version for rustfmt and clippy. With another version they are skipped.
-pub const LINTED_VERSION: &str = "1.95";
+pub const LINTED_VERSION: &str = "1.100";
 
 /// Set for the wrapper if [`can_lint`] holds, so that it need not ask for each crate.
 const LINT_VARIABLE: &str = "XTASK_LINT";
@@ -62,7 +62,7 @@ pub fn can_lint() -> bool {
     static CAN_LINT: OnceLock<bool> = OnceLock::new();
     *CAN_LINT.get_or_init(|| {
         let version = |tool| output(&mut cargo(&[tool, "--version"]));
-        // Clippy 0.1.95 belongs to Rust 1.95.
+        // Clippy 0.1.100 belongs to Rust 1.100.
         let wanted = format!("clippy 0.{LINTED_VERSION}");
         version("clippy").is_ok_and(|it| it.starts_with(&wanted)) && version("fmt").is_ok()
     })

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use skep_testkit::{Cluster, Load, Site, TestCluster as _, eventually, get_in};
 
 const PORT: u16 = 8080;
@@ -48,7 +48,7 @@ impl Shape {
     fn change(&mut self, random: &mut StdRng) -> String {
         let mut flags = String::new();
         let count = random.random_range(1..=2);
-        for network in NETWORKS.choose_multiple(random, count) {
+        for network in NETWORKS.sample(random, count) {
             let how = toggle(&mut self.networks, *network);
             flags += &format!(" --network-{how} {network}");
         }

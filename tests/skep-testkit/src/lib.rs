@@ -37,5 +37,5 @@ pub use skep_lab::{
     get, get_in, inside, leaks, request, sweep_killed, upload, within,
 };
 pub use speed::speed_goal;
-pub use tools::tool;
+pub use tools::{example, tool};
 pub use wait::{eventually, eventually_within};

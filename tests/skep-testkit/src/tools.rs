@@ -1,4 +1,4 @@
-//! Finds the test tools that are not in `PATH`.
+//! Finds the test tools that are not in `PATH`, and the examples that tests start.
 
 use std::path::{Path, PathBuf};
 
@@ -20,4 +20,15 @@ pub fn tool(name: &str) -> PathBuf {
         "{path:?} is missing: run this test with `cargo xtask quick` or `full`"
     );
     path
+}
+
+/// The path of an example of the workspace, which cargo builds along with the tests. Panics if it is missing.
+#[track_caller]
+pub fn example(name: &str) -> PathBuf {
+    // Cargo does not promise how deep a test program lies in the folder of its profile.
+    let test = std::env::current_exe().expect("the path of this test");
+    let mut candidates = test.ancestors().map(|it| it.join("examples").join(name));
+    candidates
+        .find(|path| path.is_file())
+        .unwrap_or_else(|| panic!("the example {name} is missing: cargo build --examples"))
 }

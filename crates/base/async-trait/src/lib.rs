@@ -83,7 +83,7 @@ struct OneLifetime;
 
 impl VisitMut for OneLifetime {
     fn visit_receiver_mut(&mut self, receiver: &mut syn::Receiver) {
-        if let Some((_, lifetime)) = &mut receiver.reference {
+        if let syn::ReceiverKind::Reference(_, lifetime, _) = &mut receiver.kind {
             lifetime.get_or_insert(parse_quote!('future));
         }
         visit_mut::visit_receiver_mut(self, receiver);

@@ -61,7 +61,7 @@ impl TlsFiles {
         let chain = CertificateDer::pem_file_iter(&self.cert)
             .and_then(Iterator::collect::<Result<Vec<_>, _>>)
             .unwrap_or_default();
-        let provider = rustls::crypto::ring::default_provider();
+        let provider = skep_tls::provider();
         let pair = rustls::sign::CertifiedKey::from_der(chain, key, &provider);
         if let Err(rustls::Error::InconsistentKeys(rustls::InconsistentKeys::KeyMismatch)) = pair {
             return Err(CliError::new(
@@ -73,7 +73,7 @@ impl TlsFiles {
 
     /// The TLS configuration with the client certificate and CAs from these files.
     pub fn config(&self) -> Result<rustls::ClientConfig, CliError> {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(skep_tls::provider());
         let builder = rustls::ClientConfig::builder_with_provider(provider.clone())
             .with_safe_default_protocol_versions()
             .map_err(|error| bad("tls", &error))?;

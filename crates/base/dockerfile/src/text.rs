@@ -4,7 +4,7 @@
 #[must_use]
 pub fn decode(bytes: &[u8]) -> String {
     let wide = |rest: &[u8], letter: fn([u8; 2]) -> u16| {
-        let units = rest.chunks_exact(2).map(|pair| letter([pair[0], pair[1]]));
+        let units = rest.as_chunks().0.iter().copied().map(letter);
         let letters = char::decode_utf16(units);
         letters
             .map(|letter| letter.unwrap_or(char::REPLACEMENT_CHARACTER))

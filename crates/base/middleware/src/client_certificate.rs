@@ -31,7 +31,7 @@ impl ClientCa {
         for root in CertificateDer::pem_slice_iter(pem.as_bytes()) {
             roots.add(root.ok()?).ok()?;
         }
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(skep_tls::provider());
         WebPkiClientVerifier::builder_with_provider(roots.into(), provider)
             .build()
             .ok()

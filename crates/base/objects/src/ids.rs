@@ -1,6 +1,6 @@
 //! Identifiers: 25 base-36 characters for swarm objects, 64 hexadecimal ones for containers.
 
-use rand::RngCore;
+use rand::Rng;
 
 /// Length of a swarm object's id.
 pub const ID_LEN: usize = 25;

@@ -19,7 +19,7 @@ pub fn builder() -> reqwest::ClientBuilder {
 pub fn client(proxy: Option<reqwest::Proxy>, timeout: Duration) -> Result<reqwest::Client, String> {
     let mut roots = rustls::RootCertStore::empty();
     let (_, _) = roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-    let crypto = Arc::new(rustls::crypto::ring::default_provider());
+    let crypto = Arc::new(skep_tls::provider());
     let tls = rustls::ClientConfig::builder_with_provider(crypto)
         .with_safe_default_protocol_versions()
         .map_err(|error| error.to_string())?

@@ -1,7 +1,6 @@
 //! Password hashing and verification.
 
-use argon2::Argon2;
-use argon2::password_hash::{PasswordHash, PasswordHasher as _, PasswordVerifier as _, SaltString};
+use argon2::{Argon2, PasswordHash, PasswordHasher as _, PasswordVerifier as _};
 use skep_client::CliError;
 
 const MIN_PASSWORD_LENGTH: usize = 8;
@@ -13,10 +12,10 @@ pub fn hash(password: &str) -> Result<String, CliError> {
             "the password must have at least {MIN_PASSWORD_LENGTH} characters"
         )));
     }
-    let failed = |error: argon2::password_hash::Error| CliError::new(error.to_string());
-    let salt = SaltString::encode_b64(&rand::random::<[u8; 16]>()).map_err(failed)?;
-    let hash = Argon2::default().hash_password(password.as_bytes(), &salt);
-    Ok(hash.map_err(failed)?.to_string())
+    match Argon2::default().hash_password(password.as_bytes()) {
+        Ok(hash) => Ok(hash.to_string()),
+        Err(error) => Err(CliError::new(error.to_string())),
+    }
 }
 
 /// Whether a password is the one that was hashed.
@@ -38,5 +37,14 @@ mod tests {
         assert!(is_right("correct horse", &kept));
         assert!(!is_right("correct horsf", &kept) && !is_right("x", "nonsense"));
         assert!(hash("short").unwrap_err().message.contains("8 characters"));
+    }
+
+    /// Version 0.2.0 hashed with argon2 0.5.
+    #[test]
+    fn a_hash_of_an_earlier_release_is_accepted() {
+        let kept = "$argon2id$v=19$m=19456,t=2,p=1$MDEyMzQ1Njc4OWFiY2RlZg$\
+                    rk2Mi3E4dgRMg0fHaYaptWVZRKqs//6b6k3/nntqGJk";
+        assert!(is_right("correct horse", kept));
+        assert!(!is_right("correct horsf", kept));
     }
 }

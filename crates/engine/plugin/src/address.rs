@@ -89,7 +89,7 @@ impl TlsSettings {
 }
 
 fn by_authorities(roots: rustls::RootCertStore) -> Result<rustls::ClientConfig, String> {
-    let crypto = Arc::new(rustls::crypto::ring::default_provider());
+    let crypto = Arc::new(skep_tls::provider());
     let config = rustls::ClientConfig::builder_with_provider(crypto)
         .with_safe_default_protocol_versions()
         .map_err(|error| error.to_string())?;

@@ -24,8 +24,8 @@ pub fn is_near() -> Result<bool, BusError> {
 
 /// The runlevel in a file of login records, as utmp(5) lays them out.
 fn runlevel(records: &[u8]) -> Option<u8> {
-    let mut records = records.chunks_exact(size_of::<libc::utmpx>());
-    records.find_map(|record| {
+    let (records, _) = records.as_chunks::<{ size_of::<libc::utmpx>() }>();
+    records.iter().find_map(|record| {
         let kind = record.get(offset_of!(libc::utmpx, ut_type)..)?;
         let kind = i16::from_ne_bytes(*kind.first_chunk()?);
         // The lowest byte of the pid is the level, the next the one before.

@@ -184,7 +184,7 @@ fn acceptor_of(
             (own, credentials.key().private_key_der())
         }
     };
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(skep_tls::provider());
     let builder = ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .ok()?;

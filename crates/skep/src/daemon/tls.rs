@@ -48,7 +48,7 @@ pub fn server_config(config: &TlsConfig) -> Result<Arc<ServerConfig>, TlsError> 
     let chain = certificates(&config.cert).map_err(read(&config.cert))?;
     let key = PrivateKeyDer::from_pem_file(&config.key)
         .map_err(|err| read(&config.key)(err.to_string()))?;
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(skep_tls::provider());
     let pair = |reason: String| TlsError::Pair {
         cert: config.cert.clone(),
         key: config.key.clone(),

@@ -27,8 +27,9 @@ pub(super) fn check() -> Result<()> {
 fn has_loader(facts: &[u8]) -> bool {
     const SIZE: usize = size_of::<usize>();
     let number = |bytes: &[u8]| usize::from_ne_bytes(bytes.try_into().unwrap_or_default());
-    facts
-        .chunks_exact(2 * SIZE)
+    let (pairs, _) = facts.as_chunks::<{ 2 * SIZE }>();
+    pairs
+        .iter()
         .any(|pair| number(&pair[..SIZE]) == 7 && number(&pair[SIZE..]) != 0)
 }
 

@@ -3,7 +3,7 @@
 //! `SKEP_ADOPT_SEEDS=3-8` tries other hosts.
 
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::adopt::docker_host::DockerHost;
 

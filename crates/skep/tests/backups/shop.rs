@@ -3,7 +3,7 @@
 use std::fs;
 
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use skep_testkit::{ChildGuard, Host, Lab, LabSpec, Output, database, eventually, seed, ssh};
 
 use crate::operations::sh;

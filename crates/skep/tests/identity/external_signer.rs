@@ -7,7 +7,6 @@ use std::process::Command;
 use std::sync::Arc;
 
 use rustls::ServerConfig;
-use rustls::crypto::ring;
 use rustls_pki_types::pem::PemObject as _;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use serde_json::{Value, json};
@@ -90,7 +89,7 @@ fn server_config(lab: &Lab) -> Arc<ServerConfig> {
     assert!(made.status.success(), "openssl (Debian: openssl): {said}");
     let cert = CertificateDer::from_pem_file(lab.dir().join("signer.pem")).unwrap();
     let key = PrivateKeyDer::from_pem_file(lab.dir().join("signer-key.pem")).unwrap();
-    let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    let config = ServerConfig::builder_with_provider(Arc::new(skep_tls::provider()))
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth()

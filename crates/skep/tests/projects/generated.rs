@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::{BOX, address_of};
 
@@ -56,7 +56,7 @@ impl Project {
         let mut service = |index: usize| {
             let networks = [Plain, Alias, LoopbackPort, ListensOnItsName, Host, OfFirst];
             let networks = &networks[..if index == 0 { 3 } else { networks.len() }];
-            let mounts = MOUNTS.choose_multiple(&mut random, 3).enumerate();
+            let mounts = MOUNTS.sample(&mut random, 3).enumerate();
             Service {
                 name: format!("s{index}"),
                 mounts: mounts

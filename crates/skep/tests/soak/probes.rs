@@ -112,7 +112,7 @@ impl Probes {
         roots
             .add(CertificateDer::from_pem_slice(&peers.ca_root()).unwrap())
             .unwrap();
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(skep_tls::provider());
         let tls =
             ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
         let shared = Arc::new(Shared {

@@ -43,7 +43,7 @@ pub(crate) async fn run(worker: &Worker, readings: Sender<Vec<TaskUsage>>) -> In
             }
         } else if tasks.changed().await.is_err() {
             // The worker has ended.
-            return std::future::pending().await;
+            std::future::pending::<()>().await;
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The key that unlocks managers after a restart.
 
-use rand::RngCore;
+use rand::Rng;
 use skep_objects::swarmkit::{Cluster, EncryptionKey, encryption_key::Algorithm};
 
 /// Subsystem of the key in [`Cluster::unlock_keys`].

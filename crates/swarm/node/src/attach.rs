@@ -160,7 +160,7 @@ impl SwarmNode {
     /// A dockerd that leads leaves an attachment pending while its node is paused or drained. It sends the task to the node
     /// once the node itself has reported it as assigned.
     async fn assign_to_self(&self, attachment: &str) -> Infallible {
-        for attempt in 0.. {
+        for attempt in 0..=usize::MAX {
             tokio::time::sleep(ASSIGNMENT_DELAY).await;
             let Some(session) = self
                 .session()
@@ -253,7 +253,7 @@ impl SwarmNode {
         self.ready().await.map_err(|error| refused(&error))?;
         let until = Instant::now() + self.inner.config.connect_timeout;
         let mut backoff = Backoff::doubling(Duration::from_millis(50), Duration::from_secs(1));
-        for attempt in 0.. {
+        for attempt in 0..=usize::MAX {
             let answer = match self.channel(attempt).await {
                 Ok(channel) => Ok(request.send(channel).await),
                 Err(error) => Err(refused(&error)),

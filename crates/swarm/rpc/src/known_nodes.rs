@@ -14,7 +14,7 @@ use crate::peer::PeerCertificate;
 /// Verifies certificates of nodes, and accepts clients without one. The roots of all swarms have the same name,
 /// so the swarm is identified by its id.
 pub fn optional_node_verifier(credentials: &Credentials) -> Option<Arc<dyn ClientCertVerifier>> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(skep_tls::provider());
     let swarm = common_name(credentials.certificate().cluster_id());
     let verifier =
         WebPkiClientVerifier::builder_with_provider(credentials.roots().store(), provider)

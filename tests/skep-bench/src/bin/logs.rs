@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Context as _, Result, ensure};
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use skep_bench::{Disk, Times, anonymous_mb, await_rest};
 use skep_objects::kept_logs::fixed_time;
 use skep_testkit::{Cluster, Host, eventually, eventually_within, images};

@@ -47,6 +47,10 @@ pub(super) async fn serve(listener: UnixListener, driver: NodeDriver) {
 }
 
 /// Handles the request if it is of type `Q`. Otherwise returns it.
+#[expect(
+    clippy::result_large_err,
+    reason = "the request goes on to the next method"
+)]
 pub(super) async fn answer<Q>(
     request: Request<Incoming>,
     method: impl FnOnce(Q) -> Result<Q::Answer, Status> + Send + 'static,

@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use rand::Rng as _;
+use rand::RngExt as _;
 
 use crate::sim::CALM;
 use crate::sim::day::{Day, Event, NODES, Plan};

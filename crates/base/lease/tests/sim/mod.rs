@@ -11,7 +11,7 @@ mod node;
 mod volume;
 
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use day::{Day, NODES, Plan, index_of};
 use volume::Mode;

@@ -1,6 +1,6 @@
 //! The content of the simulated volume: a task commits writes, and the primary sends its flushes to a replica.
 
-use rand::Rng as _;
+use rand::RngExt as _;
 use skep_lease::{FlushBarrier, STANDBY_TIMEOUT};
 
 use crate::sim::day::{Day, Event, NODES, index_of};

@@ -61,12 +61,7 @@ pub fn check(name: &str) {
 
 /// The example `docker`, which is built along with the tests.
 fn own_program() -> PathBuf {
-    let tests = std::env::current_exe().unwrap();
-    tests
-        .parent()
-        .and_then(Path::parent)
-        .unwrap()
-        .join("examples/docker")
+    skep_testkit::example("docker")
 }
 
 /// Pieces that begin with a line of `$`, or with the comments before one.

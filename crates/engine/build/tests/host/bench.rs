@@ -56,9 +56,7 @@ impl Outcome {
 }
 
 fn shim() -> PathBuf {
-    let own = std::env::current_exe().unwrap();
-    // target/<profile>/deps/<test>, target/<profile>/examples/shim
-    own.ancestors().nth(2).unwrap().join("examples/shim")
+    skep_testkit::example("shim")
 }
 
 async fn open(dir: &EngineDirectory, bridge: &str) -> (Engine, Builder) {

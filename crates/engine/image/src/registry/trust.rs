@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms, ring};
+use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
@@ -88,7 +88,7 @@ impl Trust {
 
     /// The settings for connections.
     pub fn client_config(self) -> Result<ClientConfig, ImageError> {
-        let algorithms = ring::default_provider().signature_verification_algorithms;
+        let algorithms = skep_tls::provider().signature_verification_algorithms;
         let chain = match self.unchecked {
             true => None,
             // Without any CA no server is trusted; servers without TLS still work.
@@ -128,7 +128,7 @@ impl Trust {
 }
 
 fn provider() -> Arc<CryptoProvider> {
-    Arc::new(ring::default_provider())
+    Arc::new(skep_tls::provider())
 }
 
 /// The files of a folder in the order of their names.

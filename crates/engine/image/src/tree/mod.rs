@@ -147,7 +147,7 @@ fn id_of(dir: &OwnedFd) -> rustix::io::Result<(u64, u64)> {
 #[cfg(test)]
 mod tests {
     use rand::rngs::StdRng;
-    use rand::{Rng, SeedableRng};
+    use rand::{RngExt, SeedableRng};
 
     use super::*;
 

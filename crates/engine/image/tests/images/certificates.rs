@@ -44,7 +44,7 @@ pub fn make_certificates(dir: &Path) {
 }
 
 pub fn server(dir: &Path, who: &str) -> Arc<ServerConfig> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(skep_tls::provider());
     let certificate = |name: &str| CertificateDer::from_pem_file(dir.join(name)).unwrap();
     let mut roots = RootCertStore::empty();
     roots.add(certificate("ca.crt")).unwrap();

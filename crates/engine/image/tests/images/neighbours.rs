@@ -51,7 +51,7 @@ fn client_config(dir: &Path) -> Arc<ClientConfig> {
     let certificate = |name: &str| CertificateDer::from_pem_file(dir.join(name)).unwrap();
     let mut roots = RootCertStore::empty();
     roots.add(certificate("ca.crt")).unwrap();
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(skep_tls::provider());
     let key = PrivateKeyDer::from_pem_file(dir.join("client.key")).unwrap();
     let config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()

@@ -157,7 +157,6 @@ impl Watchdog {
 }
 
 /// The watchdog's process.
-#[must_use]
 pub fn main(target: &Path) -> ExitCode {
     // `pkill -9 skep` must not match it.
     let _ = rustix::thread::set_name(c"volume-guard");

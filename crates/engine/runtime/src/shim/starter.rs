@@ -154,7 +154,8 @@ pub(super) fn main() -> ExitCode {
             Err(error) => {
                 // SAFETY: descriptor 1 is standard output, which `std` does not close.
                 let _ = unsafe { clone::dup_onto(ready.as_fd(), 1) };
-                run::refuse(&ShimError::Ready(error));
+                // The starter goes on, so it has no use for the exit code.
+                let _ = run::refuse(&ShimError::Ready(error));
             }
         }
     }

@@ -21,19 +21,7 @@ static NEXT: AtomicU32 = AtomicU32::new(0);
 
 /// The example that plays the roles of the program; cargo builds it beside the tests.
 pub fn harness() -> PathBuf {
-    let own = std::env::current_exe().unwrap();
-    let path = own
-        .parent()
-        .unwrap()
-        .parent()
-        .unwrap()
-        .join("examples/harness");
-    assert!(
-        path.exists(),
-        "{} is missing: cargo build --examples",
-        path.display()
-    );
-    path
+    skep_testkit::example("harness")
 }
 
 /// One container's files, removed at the end with everything that belongs to it.

@@ -74,7 +74,7 @@ impl Owners<'_> {
     /// A version, and entries of a tag, permissions and an id.
     fn access_list(self, value: &[u8]) -> Vec<u8> {
         let mut list = value.to_vec();
-        for entry in list.get_mut(4..).unwrap_or_default().chunks_exact_mut(8) {
+        for entry in list.get_mut(4..).unwrap_or_default().as_chunks_mut::<8>().0 {
             let tag = u16::from_le_bytes([entry[0], entry[1]]);
             if !WITH_ID.contains(&tag) {
                 continue;

@@ -14,7 +14,7 @@ fn snapshots(words: &str) -> Vec<Snapshot> {
         let (host, kind) = word.trim_end_matches('!').split_once(':').unwrap();
         let (kind, identity) = kind.split_once('=').unwrap_or((kind, ""));
         let replicas = replicas(kind, "");
-        let replicas = Some(&replicas).filter(|_| !kind.starts_with("local"));
+        let replicas = (!kind.starts_with("local")).then_some(&replicas);
         let mut tags = Snapshot::tags_of(replicas, &format!("{host}:{kind}"), word.ends_with('!'));
         tags.extend((!identity.is_empty()).then(|| Snapshot::identity_tag(identity)));
         if matches!(kind, "old" | "restic") {

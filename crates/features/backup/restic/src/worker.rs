@@ -17,7 +17,6 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 const END_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Does the job on the standard input.
-#[must_use]
 pub fn main() -> ExitCode {
     let mut line = String::new();
     let read = io::stdin().lock().read_line(&mut line);

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use skep_engine::LogOptions;
 use skep_engine::log_handover::{create_incoming_dir, incoming_dir, kept_dir};
 use skep_objects::kept_logs::{LogEntry, LogLine, LogTime};

@@ -84,7 +84,8 @@ impl Rfc2136 {
 
     async fn update(&self, change: Change<'_>) -> io::Result<Message> {
         let zone = self.find_zone(change.name).await?;
-        let text = RData::TXT(TXT::new(vec![change.value.to_owned()]));
+        let text = TXT::try_new([change.value.as_bytes()].into_iter());
+        let text = RData::TXT(text.map_err(io::Error::other)?);
         let mut record = Record::from_rdata(absolute(change.name)?, TTL_SECONDS, text);
         if change.action == Action::Remove {
             // Deletes this value only (RFC 2136, 2.5.4).

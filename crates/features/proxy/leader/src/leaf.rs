@@ -33,7 +33,7 @@ impl Leaf {
         let chain: Result<_, _> = CertificateDer::pem_slice_iter(text.as_bytes()).collect();
         let key = PrivateKeyDer::from_pem_slice(text.as_bytes())
             .map_err(|_| "it has no unencrypted PEM key")?;
-        let provider = rustls::crypto::ring::default_provider();
+        let provider = skep_tls::provider();
         CertifiedKey::from_der(chain.map_err(|_| NO_CERTIFICATE)?, key, &provider)
             .map_err(|_| "its key is not supported, or does not match its first certificate")?;
         match leaf.names.is_empty() {

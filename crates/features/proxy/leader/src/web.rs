@@ -33,7 +33,7 @@ impl Web {
         let mut roots = rustls::RootCertStore::empty();
         let found = rustls_native_certs::load_native_certs();
         roots.add_parsable_certificates(found.certs);
-        let crypto = Arc::new(rustls::crypto::ring::default_provider());
+        let crypto = Arc::new(skep_tls::provider());
         let tls = rustls::ClientConfig::builder_with_provider(crypto)
             .with_safe_default_protocol_versions()
             .map_err(|error| error.to_string())?

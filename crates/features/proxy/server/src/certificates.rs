@@ -156,7 +156,7 @@ mod tests {
 
     #[test]
     fn a_challenge_certificate_is_kept_apart_from_the_others() {
-        let provider = rustls::crypto::ring::default_provider();
+        let provider = skep_tls::provider();
         let certificates = Certificates::new(&provider);
         let mut params = rcgen::CertificateParams::new(vec!["a.example".to_owned()]).unwrap();
         params.custom_extensions = vec![rcgen::CustomExtension::new_acme_identifier(&[7; 32])];
@@ -180,7 +180,7 @@ mod tests {
 
     #[test]
     fn an_exact_certificate_wins_over_a_wildcard() {
-        let provider = rustls::crypto::ring::default_provider();
+        let provider = skep_tls::provider();
         let certificates = Certificates::new(&provider);
         let (own, all) = (made(&["a.example"]), made(&["*.example"]));
         let mut damaged = made(&["b.example"]);

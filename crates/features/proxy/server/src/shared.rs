@@ -128,7 +128,7 @@ impl Shared {
     /// # Errors
     /// The log's thread cannot be started.
     pub fn new() -> std::io::Result<Self> {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(skep_tls::provider());
         let certificates = Arc::new(Certificates::new(&provider));
         Ok(Self {
             serving: ArcSwap::default(),

@@ -48,7 +48,7 @@ fn server(
                 .iter()
                 .any(|it| name.is_some_and(|name| name.contains(it)))
     };
-    let mut provider = rustls::crypto::ring::default_provider();
+    let mut provider = skep_tls::provider();
     provider
         .cipher_suites
         .retain(|it| it.tls13().is_some() || allows(&policy.ciphers, it.suite().as_str()));

@@ -21,7 +21,7 @@ pub(crate) fn client(verifies_certificate: bool) -> io::Result<Arc<ClientConfig>
 }
 
 fn make(verifies_certificate: bool) -> Result<Arc<ClientConfig>, Error> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(skep_tls::provider());
     let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
         .with_safe_default_protocol_versions()?;
     let verifier: Arc<dyn ServerCertVerifier> = if verifies_certificate {

@@ -9,7 +9,7 @@ use std::os::unix::fs::FileExt as _;
 use std::path::PathBuf;
 
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use skep_blocks::send::{Live, Transfer, send};
 use skep_blocks::stream::PieceWriter;
 use skep_blocks::{

@@ -10,7 +10,7 @@ use std::sync::{Arc, mpsc};
 use std::thread::Builder;
 
 use fuser::{Config, Session, SessionACL};
-use parking_lot::RwLock;
+use parking_lot::RecursiveRwLock;
 use rustix::fs::OFlags;
 use rustix::mm::{MlockAllFlags, mlockall};
 use skep_blocks::Ranges;
@@ -24,10 +24,9 @@ use crate::write_log::WriteLog;
 const THREADS: usize = 4;
 
 /// Each connection holds it for reading. The daemon takes the last writes after the unmount.
-static CONNECTED: RwLock<()> = RwLock::new(());
+static CONNECTED: RecursiveRwLock<()> = RecursiveRwLock::new(());
 
 /// Serves the image until its loop device is released and no daemon is connected, or its disk fails.
-#[must_use]
 pub fn main(image: &Path) -> ExitCode {
     // `pkill -9 skep` must not match it.
     let _ = rustix::thread::set_name(c"volume-mirror");
@@ -90,7 +89,7 @@ fn accept(log: &Arc<WriteLog>) -> io::Result<()> {
 }
 
 fn serve(mut connection: Connection, log: &WriteLog) -> io::Result<()> {
-    let _connected = CONNECTED.read_recursive();
+    let _connected = CONNECTED.read();
     let (mut paused, mut subscriber) = (None, None);
     loop {
         match connection.receive()? {

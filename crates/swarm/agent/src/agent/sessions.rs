@@ -203,7 +203,7 @@ impl Sessions {
                 std::mem::replace(&mut state.has_skep_leader, is_skep) != is_skep
             });
             if sources.changed().await.is_err() {
-                return std::future::pending().await;
+                std::future::pending::<()>().await;
             }
         }
     }

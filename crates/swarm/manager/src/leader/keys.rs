@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use rand::RngCore;
+use rand::Rng;
 use skep_objects::swarmkit::{Cluster, EncryptionKey, encryption_key::Algorithm};
 use skep_store::{Store, Tx, TxError, UpdateError};
 use tokio_util::sync::CancellationToken;

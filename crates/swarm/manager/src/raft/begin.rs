@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use rand::RngCore as _;
+use rand::Rng as _;
 use skep_objects::swarmkit;
 use skep_store::disk::DirDisk;
 use skep_store::raft::{Membership, RaftConfig, RaftNode, Start, StartError};

@@ -5,7 +5,7 @@
 //! new key is stored as pending, and the log continues with it. When no file uses an older key any
 //! more, the new key replaces the old one.
 
-use rand::RngCore;
+use rand::Rng;
 use skep_rpc::{FilesError, Kek, KekError, KeyHeaders, NodeFiles};
 use skep_store::raft::RaftNode;
 use skep_store::seal::{Dek, DekSet, KEY_LEN};

@@ -184,7 +184,7 @@ impl Stage for Scheduler {
     }
 
     fn load(&mut self, view: &View, _now: Moment) {
-        use rand::RngCore;
+        use rand::Rng;
         *self = Self::new(self.rng.next_u64());
         for node in view.nodes() {
             self.cluster.set_node(Arc::clone(node));

@@ -4,7 +4,7 @@
 use std::net::TcpListener;
 
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use skep_engine::events::Events;
 use skep_objects::swarmkit::raft_member_status::Reachability;
 use skep_objects::swarmkit::{ListClustersRequest, ListNodesRequest, Node, UpdateNodeRequest};

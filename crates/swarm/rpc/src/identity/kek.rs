@@ -6,7 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 use crypto_secretbox::aead::{Aead, KeyInit};
 use crypto_secretbox::{Key, Nonce, XSalsa20Poly1305};
-use rand::RngCore;
+use rand::Rng;
 use skep_objects::swarmkit::MaybeEncryptedRecord;
 use skep_objects::swarmkit::maybe_encrypted_record::Algorithm;
 

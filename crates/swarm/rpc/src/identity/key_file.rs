@@ -25,7 +25,7 @@ use pkcs8::der::asn1::OctetString;
 use pkcs8::der::{Decode, Encode};
 use pkcs8::pkcs5::pbes2::{self, Kdf, Pbkdf2Prf};
 use prost::Message;
-use rand::RngCore;
+use rand::Rng;
 use skep_objects::swarmkit::MaybeEncryptedRecord;
 
 use super::kek::{Kek, KekError};

@@ -4,7 +4,7 @@
 
 use std::fmt;
 
-use rand::RngCore;
+use rand::Rng;
 use sha2::{Digest, Sha256};
 
 use super::base36;

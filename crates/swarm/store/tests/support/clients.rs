@@ -137,8 +137,6 @@ pub fn list_bytes(view: &View) -> Vec<u8> {
 
 /// The numbers of a list.
 pub fn numbers(bytes: &[u8]) -> Vec<u32> {
-    bytes
-        .chunks_exact(4)
-        .map(|word| u32::from_le_bytes(word.try_into().unwrap()))
-        .collect()
+    let (words, _) = bytes.as_chunks();
+    words.iter().copied().map(u32::from_le_bytes).collect()
 }

@@ -123,14 +123,14 @@ impl Block {
 
 #[inline(always)]
 fn write_literals(codes: &Codes, literals: &[u8], out: &mut BitWriter) {
-    let mut threes = literals.chunks_exact(3);
-    for three in &mut threes {
+    let (threes, rest) = literals.as_chunks::<3>();
+    for three in threes {
         for byte in three {
             out.code(codes.literals[usize::from(*byte)]);
         }
         out.flush();
     }
-    for byte in threes.remainder() {
+    for byte in rest {
         out.code(codes.literals[usize::from(*byte)]);
     }
     out.flush();

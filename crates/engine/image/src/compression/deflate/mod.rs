@@ -114,9 +114,9 @@ fn common(left: &[u8], right: &[u8]) -> usize {
     let most = right.len().min(MAX_MATCH - MIN_MATCH);
     let (left, right) = (&left[..most], &right[..most]);
     let mut length = 0;
-    for (left, right) in left.chunks_exact(8).zip(right.chunks_exact(8)) {
-        let left = u64::from_le_bytes(left.try_into().unwrap_or_default());
-        let right = u64::from_le_bytes(right.try_into().unwrap_or_default());
+    for (left, right) in left.as_chunks().0.iter().zip(right.as_chunks().0) {
+        let left = u64::from_le_bytes(*left);
+        let right = u64::from_le_bytes(*right);
         if left != right {
             return length + (left ^ right).trailing_zeros() as usize / 8;
         }
@@ -167,7 +167,9 @@ pub(super) mod tests {
         let noise = noise(300_000);
         let mut deflater = Deflater::default();
         let numbers = noise
-            .chunks_exact(4)
+            .as_chunks::<4>()
+            .0
+            .iter()
             .map(|four| four_bytes(four, 0) as usize);
         let mut numbers = numbers.cycle();
         let mut number = || numbers.next().unwrap();

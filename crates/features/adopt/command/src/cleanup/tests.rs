@@ -1,7 +1,7 @@
 //! Data roots that dockerd shares with other files.
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::*;
 

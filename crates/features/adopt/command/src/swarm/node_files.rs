@@ -5,7 +5,7 @@
 use std::fs;
 use std::path::Path;
 
-use rand::RngCore as _;
+use rand::Rng as _;
 use skep_files::FileError;
 use skep_node::StateDir;
 use skep_objects::swarmkit::NodeRole;

@@ -127,7 +127,7 @@ impl Held {
         if verified.is_ok() {
             let renew = |before| (before != 0).then_some(file.time.seconds());
             let order = Ordering::Relaxed;
-            let _ = self.renewed.fetch_update(order, order, renew);
+            let _ = self.renewed.try_update(order, order, renew);
             std::mem::swap(&mut *name, &mut spare);
         }
         verified.and(self.repository.remove(FileKind::Lock, &spare))

@@ -43,7 +43,7 @@ pub async fn keep_current_image(
     }
     let nodes = nodes_running(api, current)?;
     let (name, why) = if is_image_id(&new.image) {
-        let same_id = Some(&**old_task).filter(|_| new.image == *kept);
+        let same_id = (new.image == *kept).then_some(&**old_task);
         (
             new.image.clone(),
             missing_id(api, &new.image, task, same_id).await?,

@@ -15,7 +15,9 @@ use crate::lookup::Resolver;
 use crate::{Provider, Records};
 
 fn client() -> reqwest::Client {
-    let tls = rustls::ClientConfig::builder()
+    let tls = rustls::ClientConfig::builder_with_provider(skep_tls::provider().into())
+        .with_safe_default_protocol_versions()
+        .unwrap()
         .with_root_certificates(rustls::RootCertStore::empty())
         .with_no_client_auth();
     let builder = skep_web::builder().tls_backend_preconfigured(tls);

@@ -73,7 +73,7 @@ fn is_clearly_worse(new: TaskTraffic, old: TaskTraffic) -> bool {
 #[cfg(test)]
 mod tests {
     use rand::rngs::StdRng;
-    use rand::{Rng as _, SeedableRng as _};
+    use rand::{RngExt as _, SeedableRng as _};
 
     use super::*;
 

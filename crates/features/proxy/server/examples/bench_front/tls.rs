@@ -98,7 +98,7 @@ pub fn await_answer(address: SocketAddr, name: &str) -> Result<()> {
 
 /// Asks for a page; the connection stays open. The certificate is that of the name, or this fails.
 async fn ask(address: SocketAddr, name: String) -> Result<TlsStream<TcpStream>> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(skep_tls::provider());
     let config = ClientConfig::builder_with_provider(Arc::clone(&provider))
         .with_safe_default_protocol_versions()?
         .dangerous()

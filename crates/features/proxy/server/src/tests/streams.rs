@@ -124,7 +124,7 @@ async fn postgres_clients_ask_for_tls_before_the_handshake() {
     let mut client = proxy.connect().await;
     client.write_all(&POSTGRES_SSL_REQUEST).await.unwrap();
     assert_eq!(client.read_u8().await.unwrap(), b'S');
-    let provider = rustls::crypto::ring::default_provider().into();
+    let provider = skep_tls::provider().into();
     let config = rustls::ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .unwrap()

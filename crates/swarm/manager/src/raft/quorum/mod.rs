@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
-use rand::RngCore;
+use rand::Rng;
 use skep_rpc::skep_v1::quorum_server::QuorumServer;
 use skep_rpc::swarmkit::health_server::HealthServer;
 use skep_rpc::swarmkit::raft_membership_server::RaftMembershipServer;

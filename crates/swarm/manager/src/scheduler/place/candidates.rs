@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, HashMap};
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use skep_objects::Strategy;
 

@@ -1,4 +1,4 @@
-use rand::{Rng as _, SeedableRng};
+use rand::{RngExt as _, SeedableRng};
 use skep_objects::swarmkit::{Node, NodeStatus, node_status};
 
 use super::*;

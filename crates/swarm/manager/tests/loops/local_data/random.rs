@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use skep_objects::LOST_AFTER_LABEL;
 use skep_objects::swarmkit::TaskState;
 use skep_objects::swarmkit::node_spec::Availability::{Active, Drain, Pause};

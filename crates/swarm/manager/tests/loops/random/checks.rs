@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use rand::Rng;
+use rand::RngExt;
 use skep_manager::parts::{
     CAPACITY, Orchestrator, OversizedObjects, Pass, Stage, rebalance, service as facts, slot,
 };

@@ -1,6 +1,6 @@
 //! The random events of a run.
 
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IndexedRandom;
 use skep_manager::parts::rebalance;
 use skep_manager::parts::service as facts;

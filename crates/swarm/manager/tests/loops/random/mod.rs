@@ -16,7 +16,7 @@ mod specs;
 use std::time::Duration;
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use skep_manager::parts::{rebalance, service as facts, service::Mode};
 use skep_objects::swarmkit::generic_resource::Resource as Generic;
 use skep_objects::swarmkit::node_spec::Availability;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IndexedRandom;
 use skep_objects::swarmkit::{
     ConfigReference, DiscreteGenericResource, EndpointSpec, GenericResource, GlobalJob,
@@ -49,7 +49,7 @@ impl Fixture {
             "node.hostname!=n1",
         ];
         let count = self.rng.random_range(0..2);
-        all.choose_multiple(&mut self.rng, count)
+        all.sample(&mut self.rng, count)
             .map(|text| (*text).to_owned())
             .collect()
     }
@@ -126,7 +126,7 @@ impl Fixture {
             return;
         };
         let count = rng.random_range(0..3);
-        let secrets = SECRETS.choose_multiple(rng, count);
+        let secrets = SECRETS.sample(rng, count);
         container.secrets = secrets
             .map(|id| SecretReference {
                 secret_id: (*id).to_owned(),
@@ -134,7 +134,7 @@ impl Fixture {
             })
             .collect();
         let count = rng.random_range(0..2);
-        let configs = CONFIGS.choose_multiple(rng, count);
+        let configs = CONFIGS.sample(rng, count);
         container.configs = configs
             .map(|id| ConfigReference {
                 config_id: (*id).to_owned(),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use skep_objects::swarmkit::ReplicatedService;
 use skep_objects::swarmkit::node_status::State;
 use skep_objects::swarmkit::service_spec::Mode;

@@ -5,7 +5,7 @@ use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use rand::RngCore;
+use rand::Rng;
 use skep_objects::raftpb::{Message, MessageType};
 use tokio::sync::watch;
 

@@ -185,7 +185,7 @@ fn fifos_and_devices_are_made() {
 
 #[test]
 fn any_bytes_give_an_error_not_a_panic() {
-    use rand::{Rng, SeedableRng};
+    use rand::{RngExt, SeedableRng};
     for seed in 0..300 {
         let mut random = rand::rngs::StdRng::seed_from_u64(seed);
         let mut tar = Builder::new(Vec::new());
