@@ -4,6 +4,7 @@
 //! the rest of its tables comes from them. Under dockerd managers the whole tables come from the gossip.
 
 mod need;
+mod news;
 mod own;
 mod saved;
 mod tables;
@@ -13,7 +14,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use skep_gossip::{GossipKey, Member, MemberConfig, NetworkNews, Part};
+use skep_gossip::{GossipKey, Member, MemberConfig, Part};
 use skep_objects::skep_v1::{EndpointsMessage, NetworkEndpoints};
 use skep_objects::swarmkit::EncryptionKey;
 use skep_rpc::Remotes;
@@ -24,6 +25,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
 use self::need::{Need, Role};
+use self::news::LatestNews;
 use self::own::Announcements;
 use self::saved::SavedPart;
 use self::tables::Table;
@@ -148,6 +150,7 @@ impl GossipPart {
         self.worker.shared().heard.set_listening(makes_tables);
         let (part, wanted) = watch::channel(self.part(saved).await);
         let (news, heard) = mpsc::channel(16);
+        let heard = LatestNews::new(heard);
         let ends = leave.child_token();
         let running = member.run(wanted, Some(news), ends.clone());
         tokio::pin!(running);
@@ -273,7 +276,7 @@ impl GossipPart {
 }
 
 /// Applies the other members' announcements to the kernel and the names.
-async fn follow(worker: &Worker, own_node: &str, mut heard: mpsc::Receiver<NetworkNews>) {
+async fn follow(worker: &Worker, own_node: &str, mut heard: LatestNews) {
     let mut applied: BTreeMap<String, Table> = BTreeMap::new();
     let sources = worker.shared().sources.subscribe();
     while let Some(news) = heard.recv().await {
@@ -314,7 +317,7 @@ async fn follow(worker: &Worker, own_node: &str, mut heard: mpsc::Receiver<Netwo
 }
 
 /// Adds what only the gossip has: the names of containers outside services, and the addresses that dockerd nodes send from.
-async fn follow_names(worker: &Worker, mut heard: mpsc::Receiver<NetworkNews>) {
+async fn follow_names(worker: &Worker, mut heard: LatestNews) {
     while let Some(news) = heard.recv().await {
         let mut names = worker.shared().names.lock().await;
         let sources = worker.shared().dockerd_sources.lock().hear(&news);
