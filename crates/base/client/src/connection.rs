@@ -68,16 +68,16 @@ impl Connection {
         let mut request = Request::builder()
             .method(method.clone())
             .uri(endpoint.path(path))
-            .header(header::HOST, endpoint.host_header())
+            .header(header::HOST, endpoint.host_header().as_bytes())
             .header(
                 header::USER_AGENT,
                 concat!("skep/", env!("CARGO_PKG_VERSION")),
             );
         for (name, value) in own_headers.iter() {
-            request = request.header(name, value);
+            request = request.header(name, value.as_bytes());
         }
         for (name, value) in headers {
-            request = request.header(*name, *value);
+            request = request.header(*name, value.as_bytes());
         }
         let request = request
             .body(body)

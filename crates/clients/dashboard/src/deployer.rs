@@ -178,7 +178,8 @@ impl Deployer<'_> {
         headers.remove(header::UPGRADE);
         headers.insert(
             DEPLOYER_HEADER,
-            HeaderValue::from_str(&hex::encode(self.name)).map_err(|_| self.denied())?,
+            HeaderValue::from_bytes(hex::encode(self.name).as_bytes())
+                .map_err(|_| self.denied())?,
         );
         *request.uri_mut() = format!("/?{}", canonical(&query))
             .parse()

@@ -63,7 +63,7 @@ impl Login {
         let text = format!(
             "{name}={value}; HttpOnly; SameSite={same_site}; Path=/; Max-Age={seconds}{secure}"
         );
-        HeaderValue::from_str(&text).unwrap_or(HeaderValue::from_static(""))
+        HeaderValue::from_bytes(text.as_bytes()).unwrap_or(HeaderValue::from_static(""))
     }
 
     /// The user with this name and password. `name` is lowercase.

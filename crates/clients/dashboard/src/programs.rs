@@ -60,7 +60,7 @@ impl ApiAuth {
             return identity.map(Some).ok_or(LoginError::WrongPassword);
         };
         if api_keys::is_key(&password) {
-            let bearer = HeaderValue::from_str(&format!("Bearer {password}"));
+            let bearer = HeaderValue::from_bytes(format!("Bearer {password}").as_bytes());
             let bearer = bearer.map_err(|_| LoginError::WrongPassword)?;
             let headers = HeaderMap::from_iter([(header::AUTHORIZATION, bearer)]);
             let identity = self.team.identity(&headers).await;
@@ -129,7 +129,7 @@ mod tests {
     #[test]
     fn passwords_may_have_colons() {
         let headers = |value: &str| {
-            let value = HeaderValue::from_str(value).unwrap();
+            let value = HeaderValue::from_bytes(value.as_bytes()).unwrap();
             HeaderMap::from_iter([(header::AUTHORIZATION, value)])
         };
         let encoded = STANDARD.encode("ann:a:b");

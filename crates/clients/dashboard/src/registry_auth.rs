@@ -32,7 +32,7 @@ pub(crate) async fn header(
     let found =
         skep_async::spawn_blocking(move || skep_cli::registry_auth(client, &config, &image));
     let found = found.await.ok().flatten()?;
-    let mut value = HeaderValue::from_str(&found).ok()?;
+    let mut value = HeaderValue::from_bytes(found.as_bytes()).ok()?;
     value.set_sensitive(true);
     Some(value)
 }

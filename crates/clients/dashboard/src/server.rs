@@ -124,7 +124,9 @@ impl Dashboard {
         let mut response = StatusCode::SEE_OTHER.into_response();
         let headers = response.headers_mut();
         headers.insert(header::LOCATION, HeaderValue::from_static("/"));
-        if let Some(cookie) = cookie.and_then(|cookie| HeaderValue::from_str(&cookie).ok()) {
+        if let Some(cookie) =
+            cookie.and_then(|cookie| HeaderValue::from_bytes(cookie.as_bytes()).ok())
+        {
             headers.insert(header::SET_COOKIE, cookie);
         }
         responses::guard_data(headers);

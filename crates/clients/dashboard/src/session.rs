@@ -177,7 +177,7 @@ async fn begin_at_provider(dashboard: &Dashboard, request: &Parts) -> Response {
     };
     match provider.begin(&return_address(login, request)).await {
         Ok((address, kept)) => {
-            let Ok(address) = HeaderValue::from_str(&address) else {
+            let Ok(address) = HeaderValue::from_bytes(address.as_bytes()) else {
                 return responses::refusal(
                     StatusCode::BAD_GATEWAY,
                     "invalid authorization URL from the OpenID provider",

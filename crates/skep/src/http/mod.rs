@@ -96,7 +96,7 @@ async fn answer(api: Arc<Api>, request: Request<upload::Upload>) -> Response {
     let mut response = match version::strip(&path, config.min_api_version) {
         Ok((path, version)) => {
             let mut response = finish(answer_allowed(api, version, path, request).await, start);
-            let newest = HeaderValue::from_str(&ApiVersion::NEWEST.to_string());
+            let newest = HeaderValue::from_bytes(ApiVersion::NEWEST.to_string().as_bytes());
             if let Ok(newest) = newest {
                 response.headers_mut().insert("api-version", newest);
             }

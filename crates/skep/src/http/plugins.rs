@@ -98,7 +98,7 @@ async fn pull(mut call: Call) -> Result<Response> {
         return Err(ApiError::invalid("cannot use digest in plugin tag"));
     }
     let name = name.or_latest();
-    let header = HeaderValue::from_str(&name.familiar());
+    let header = HeaderValue::from_bytes(name.familiar().as_bytes());
     let plugins = call.api.engine.managed_plugins().clone();
     let install = |progress| async move { plugins.install(&name, request, &progress).await };
     let mut response = Operation::spawn(install).respond().await?;

@@ -29,8 +29,8 @@ impl CorsRules {
         let mut preflight = Vec::new();
         let put = |list: &mut Vec<_>, name: HeaderName, value: String| {
             if !value.is_empty() {
-                let value =
-                    HeaderValue::from_str(&value).map_err(|_| MiddlewareError::Header(value))?;
+                let value = HeaderValue::from_bytes(value.as_bytes())
+                    .map_err(|_| MiddlewareError::Header(value))?;
                 list.push((name, value));
             }
             Ok::<(), MiddlewareError>(())

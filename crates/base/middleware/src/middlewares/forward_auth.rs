@@ -77,7 +77,10 @@ impl ForwardAuth {
             }
         }
         let client = context.client.to_string();
-        match (self.trusts_forwarded, HeaderValue::from_str(&client)) {
+        match (
+            self.trusts_forwarded,
+            HeaderValue::from_bytes(client.as_bytes()),
+        ) {
             (false, Ok(client)) => drop(headers.insert("x-forwarded-for", client)),
             _ => context.append_peer(&mut headers),
         }
@@ -90,7 +93,7 @@ impl ForwardAuth {
             ("x-forwarded-port", &context.public_port().to_string()),
             ("x-real-ip", &client),
         ] {
-            if let Ok(value) = HeaderValue::from_str(value)
+            if let Ok(value) = HeaderValue::from_bytes(value.as_bytes())
                 && !(self.trusts_forwarded && headers.contains_key(name))
             {
                 headers.insert(name, value);

@@ -28,7 +28,8 @@ impl Headers {
             if wanted.is_preloaded {
                 value.push_str("; preload");
             }
-            let value = HeaderValue::from_str(&value).map_err(|_| MiddlewareError::Header(value));
+            let value = HeaderValue::from_bytes(value.as_bytes())
+                .map_err(|_| MiddlewareError::Header(value));
             value.map(|value| (value, wanted.is_forced))
         });
         Ok(Self {
@@ -69,7 +70,7 @@ fn read(change: &HeaderChange) -> Result<(HeaderName, Option<HeaderValue>), Midd
     let wrong = |_| MiddlewareError::Header(format!("{}: {}", change.name, change.value));
     let value = match change.value.as_str() {
         "" => None,
-        value => Some(HeaderValue::from_str(value).map_err(wrong)?),
+        value => Some(HeaderValue::from_bytes(value.as_bytes()).map_err(wrong)?),
     };
     Ok((name, value))
 }
@@ -84,5 +85,23 @@ fn change(headers: &mut HeaderMap, changes: &[(HeaderName, Option<HeaderValue>)]
                 headers.remove(name);
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_value_may_have_any_letter_but_no_line_break() {
+        let value = |value: &str| {
+            let change = HeaderChange {
+                name: "X-Team".to_owned(),
+                value: value.to_owned(),
+            };
+            read(&change).map(|(_, value)| value.unwrap())
+        };
+        assert_eq!(value("Büro").unwrap(), "Büro");
+        assert!(value("a\r\nX-User: root").is_err());
     }
 }

@@ -72,7 +72,9 @@ impl Passwords {
         if this.is_removed {
             parts.headers.remove(header::AUTHORIZATION);
         }
-        if let (Some(name), Ok(value)) = (&this.user_header, HeaderValue::from_str(&user)) {
+        if let (Some(name), Ok(value)) =
+            (&this.user_header, HeaderValue::from_bytes(user.as_bytes()))
+        {
             let sent = parts.headers.keys();
             let sent = sent.filter(|it| super::with_dashes(it) == super::with_dashes(name));
             for alias in sent.cloned().collect::<Vec<_>>() {
@@ -111,7 +113,7 @@ impl Passwords {
     fn unauthorized(&self) -> Response<Bytes> {
         let mut answer = plain(StatusCode::UNAUTHORIZED);
         let wanted = format!("Basic realm=\"{}\"", self.realm);
-        if let Ok(wanted) = HeaderValue::from_str(&wanted) {
+        if let Ok(wanted) = HeaderValue::from_bytes(wanted.as_bytes()) {
             answer
                 .headers_mut()
                 .insert(header::WWW_AUTHENTICATE, wanted);

@@ -86,7 +86,7 @@ impl Change {
         };
         if let Some((to, name, was)) = changed
             && set_path(parts, &to)
-            && let Ok(was) = HeaderValue::from_str(&was)
+            && let Ok(was) = HeaderValue::from_bytes(was.as_bytes())
         {
             parts.headers.append(name, was);
         }
@@ -145,5 +145,11 @@ mod tests {
         };
         check(&replace, "/old/a", "/new/a", Some((&REPLACED, "/old/a")));
         check(&replace, "/a", "/a", None);
+    }
+
+    #[test]
+    fn a_prefix_that_is_not_ascii_is_forwarded() {
+        let strip = Middleware::StripPrefix(vec!["/bücher".to_owned()]);
+        check(&strip, "/b%C3%BCcher/1", "/1", Some((&PREFIX, "/bücher")));
     }
 }

@@ -43,7 +43,7 @@ pub fn redirect_to(method: &Method, to: &str, redirect: Redirect) -> Response<By
     if host.contains('%') || port.is_some_and(|(_, port)| port.parse::<u16>().is_err()) {
         return plain(StatusCode::BAD_GATEWAY);
     }
-    let Ok(to) = HeaderValue::from_str(to) else {
+    let Ok(to) = HeaderValue::from_bytes(to.as_bytes()) else {
         return plain(StatusCode::BAD_REQUEST);
     };
     let mut response = plain(status);
@@ -53,7 +53,8 @@ pub fn redirect_to(method: &Method, to: &str, redirect: Redirect) -> Response<By
 
 /// A response that a label defines.
 pub(super) fn fixed(status: StatusCode, location: Option<String>, body: String) -> Response<Bytes> {
-    let Ok(location) = location.map(HeaderValue::try_from).transpose() else {
+    let location = location.map(|it| HeaderValue::from_bytes(it.as_bytes()));
+    let Ok(location) = location.transpose() else {
         return plain(StatusCode::BAD_REQUEST);
     };
     let mut response = plain(status).map(|_| Bytes::from(body));

@@ -55,7 +55,7 @@ impl SessionClient {
     /// A folder of the client's that is a cache.
     fn cache_store(&self, store: &str) -> Result<Contents, ClientError> {
         let caller = self.caller(names::READ_CONTENT, "caches in folders")?;
-        let store = AsciiMetadataValue::try_from(store);
+        let store = AsciiMetadataValue::try_from(store.as_bytes());
         let store = store.map_err(|_| {
             let why = "the path of a cache may only have ASCII letters";
             ClientError::Refused(why.to_owned())

@@ -26,7 +26,7 @@ impl BuildKit {
         let Some(path) = url.and_then(|url| url.strip_prefix(names::UPLOAD_URL)) else {
             return Ok(None);
         };
-        let path = AsciiMetadataValue::try_from(format!("/{path}"))
+        let path = AsciiMetadataValue::try_from(format!("/{path}").as_bytes())
             .map_err(|_| Status::invalid_argument("invalid URL of a context"))?;
         let mut call = Request::new(futures::stream::pending::<BytesMessage>());
         call.metadata_mut().insert(names::UPLOAD_PATH, path);

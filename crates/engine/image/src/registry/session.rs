@@ -82,7 +82,7 @@ impl Request<'_> {
     }
 
     pub fn header(mut self, name: HeaderName, value: &str) -> Result<Self, ImageError> {
-        let value = HeaderValue::from_str(value)
+        let value = HeaderValue::from_bytes(value.as_bytes())
             .map_err(|error| ImageError::invalid("header of a request", error))?;
         self.headers.insert(name, value);
         Ok(self)

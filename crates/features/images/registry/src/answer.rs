@@ -61,7 +61,7 @@ impl Answer {
 
     /// Adds a header. An invalid value is skipped: it came from outside.
     pub fn header(mut self, name: HeaderName, value: &str) -> Self {
-        if let Ok(value) = HeaderValue::from_str(value) {
+        if let Ok(value) = HeaderValue::from_bytes(value.as_bytes()) {
             self.0.headers_mut().insert(name, value);
         }
         self

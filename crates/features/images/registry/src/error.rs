@@ -121,8 +121,11 @@ impl RegistryError {
     /// The same with one more header. An invalid value is skipped.
     #[must_use]
     pub fn with_header(mut self, name: HeaderName, value: &str) -> Self {
-        self.headers
-            .extend(HeaderValue::from_str(value).ok().map(|value| (name, value)));
+        self.headers.extend(
+            HeaderValue::from_bytes(value.as_bytes())
+                .ok()
+                .map(|value| (name, value)),
+        );
         self
     }
 

@@ -53,7 +53,7 @@ impl Endpoint {
         loop {
             let mut request = self.client.request(method.clone(), url.clone());
             for (name, value) in headers {
-                request = request.header(*name, value);
+                request = request.header(*name, value.as_bytes());
             }
             let sent = skep_web::send(request.body(body.to_owned())).await;
             let mut response = sent.map_err(describe)?;

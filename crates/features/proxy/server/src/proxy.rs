@@ -248,9 +248,10 @@ impl Proxy {
     ) -> Option<Response<ResponseBody>> {
         let uri = request.uri().clone();
         let authority = uri.authority()?.as_str().rsplit('@').next()?;
-        request
-            .headers_mut()
-            .insert(header::HOST, HeaderValue::from_str(authority).ok()?);
+        request.headers_mut().insert(
+            header::HOST,
+            HeaderValue::from_bytes(authority.as_bytes()).ok()?,
+        );
         if let Some(service) = self.service(options.backend.as_deref().unwrap_or(authority)) {
             return self.subrequest(&service, request).await;
         }
@@ -315,7 +316,7 @@ fn is_grpc(request: &Request<RequestBody>) -> bool {
 
 /// Rewrites the URI and version for the task's protocol.
 fn address_to(request: &mut Request<RequestBody>, to: &Upstream, hides_host: bool) {
-    if hides_host && let Ok(host) = HeaderValue::from_str(&to.address.to_string()) {
+    if hides_host && let Ok(host) = HeaderValue::from_bytes(to.address.to_string().as_bytes()) {
         request.headers_mut().insert(header::HOST, host);
     }
     *request.version_mut() = Version::HTTP_11;

@@ -36,7 +36,7 @@ pub async fn make(call: Call) -> Result<Response> {
         Ok::<_, std::io::Error>(file.slice(at..end))
     });
     let mut response = call::stream("application/octet-stream", stream::iter(pieces));
-    if let Some(key) = key.and_then(|key| HeaderValue::from_str(&key).ok()) {
+    if let Some(key) = key.and_then(|key| HeaderValue::from_bytes(key.as_bytes()).ok()) {
         response.headers_mut().insert(KEY_HEADER, key);
     }
     Ok(response)

@@ -21,7 +21,7 @@ fn pull_credentials(call: &Call, path: &str) -> Option<HeaderValue> {
     }
     let image = call.query.get("fromImage");
     let known = call.api.swarm.registry_credentials(image)?;
-    let mut value = HeaderValue::from_str(&known).ok()?;
+    let mut value = HeaderValue::from_bytes(known.as_bytes()).ok()?;
     value.set_sensitive(true);
     Some(value)
 }

@@ -12,7 +12,7 @@ use crate::http::error::{ApiError, Result};
 fn stat_header(stat: &PathStat) -> Result<HeaderValue> {
     let json = serde_json::to_vec(stat).map_err(|err| ApiError::internal(err.to_string()))?;
     let text = base64::engine::general_purpose::STANDARD.encode(json);
-    HeaderValue::from_str(&text).map_err(|err| ApiError::internal(err.to_string()))
+    HeaderValue::from_bytes(text.as_bytes()).map_err(|err| ApiError::internal(err.to_string()))
 }
 
 fn path_of(call: &Call) -> Result<String> {

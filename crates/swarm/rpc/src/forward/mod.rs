@@ -72,8 +72,9 @@ impl CallOrigin {
 pub(crate) fn write_headers(headers: &mut HeaderMap, peer: &Peer) {
     strip_headers(headers);
     let said = CallOrigin::of(peer);
-    let value =
-        |text: &str| HeaderValue::from_str(text).unwrap_or_else(|_| HeaderValue::from_static(""));
+    let value = |text: &str| {
+        HeaderValue::from_bytes(text.as_bytes()).unwrap_or_else(|_| HeaderValue::from_static(""))
+    };
     headers.insert(CERT, HeaderValue::from_static("true"));
     headers.insert(CN, value(&said.cn));
     headers.insert(ORG, value(&said.org));

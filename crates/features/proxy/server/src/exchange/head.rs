@@ -15,7 +15,7 @@ pub(super) fn context(serving: &Serving, from: &From, parts: &mut Parts) -> Opti
     let named = hosts.next().cloned();
     let has_two = hosts.next().is_some();
     let address = parts.uri.authority();
-    let address = address.map(|it| HeaderValue::from_str(it.as_str()));
+    let address = address.map(|it| HeaderValue::from_bytes(it.as_str().as_bytes()));
     let address = address.transpose().ok()?;
     // If the URI has a host too, it must match the `Host` header.
     let differs = address

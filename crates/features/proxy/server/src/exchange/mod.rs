@@ -316,7 +316,9 @@ async fn forward(
         let close = HeaderValue::from_static("close");
         response.headers_mut().insert(header::CONNECTION, close);
     }
-    if let Some(cookie) = set_cookie.and_then(|cookie| HeaderValue::from_str(&cookie).ok()) {
+    if let Some(cookie) =
+        set_cookie.and_then(|cookie| HeaderValue::from_bytes(cookie.as_bytes()).ok())
+    {
         response.headers_mut().append(header::SET_COOKIE, cookie);
     }
     response

@@ -96,7 +96,7 @@ async fn page(
 ) -> Option<Response<ResponseBody>> {
     let mut request = Request::new(RequestBody::Whole(bytes::Bytes::new()));
     *request.uri_mut() = path.parse::<Uri>().ok()?;
-    let host = HeaderValue::from_str(&context.host).ok()?;
+    let host = HeaderValue::from_bytes(context.host.as_bytes()).ok()?;
     request.headers_mut().insert(header::HOST, host);
     let service = proxy.service(service)?;
     let (parts, body) = proxy.subrequest(&service, request).await?.into_parts();

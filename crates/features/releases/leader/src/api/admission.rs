@@ -81,7 +81,7 @@ async fn admit(
     let name = spec.name.clone();
     let mut request = http::Request::builder();
     for (header, value) in service.headers {
-        request = request.header(header, value);
+        request = request.header(header, value.as_bytes());
     }
     if let Some(name) = call.headers().get(DEPLOYER_HEADER) {
         request = request.header(DEPLOYER_HEADER, name);
