@@ -38,6 +38,9 @@ const NAMED: [(&str, &str); 7] = [
     ("@annually", "0 0 1 1 *"),
 ];
 
+/// The highest second, minute, hour, day, month and weekday. Weekday 7 is Sunday, like 0.
+const HIGHEST_VALUES: [u8; 6] = [59, 59, 23, 31, 12, 7];
+
 impl FromStr for Schedule {
     type Err = InvalidSchedule;
 
@@ -83,17 +86,25 @@ pub(crate) fn parse(fields: &[&str]) -> Option<Fields> {
     let parser = CronParser::builder()
         // As in Vixie cron, a day has to match both fields if one begins with `*`, even `*/2`.
         .dom_and_dow(days.starts_with('*') || weekdays.starts_with('*'))
-        // `5/10` means `5-59/10`.
-        .sloppy_ranges(true)
         .build();
-    let fields: Option<Vec<String>> = fields.iter().map(|field| normalize(field)).collect();
+    let highest_values = HIGHEST_VALUES
+        .into_iter()
+        .skip(HIGHEST_VALUES.len() - fields.len());
+    let fields: Option<Vec<String>> = fields
+        .iter()
+        .zip(highest_values)
+        .map(|(field, highest)| normalize(field, highest))
+        .collect();
     let cron = parser.parse(&fields?.join(" ")).ok()?;
     Some(Fields(Box::new(cron)))
 }
 
 /// Checks that a field has only numbers, names, `*`, ranges, steps and lists. The parser's extensions (`L`, `W`, `#`,
 /// `?`) are refused, because nodes of older releases cannot read them.
-fn normalize(field: &str) -> Option<String> {
+///
+/// A step from a single value is written out as a range up to `highest`, so the minutes `5/10` become `5-59/10`. The parser's
+/// own rule for this form would end weekdays at Saturday, and stored schedules would lose their Sunday.
+fn normalize(field: &str, highest: u8) -> Option<String> {
     let is_value = |text: &str| {
         let is_name = text.len() == 3 && text.bytes().all(|byte| byte.is_ascii_alphabetic());
         is_name || !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
@@ -106,7 +117,11 @@ fn normalize(field: &str) -> Option<String> {
         };
         let is_standard = range == "*" || range.split('-').all(is_value);
         // `sun` is always 0, so `sat-sun` is refused as by older releases. The parser would read it as 7 there.
-        is_standard.then(|| range.to_ascii_lowercase().replace("-sun", "-0") + &step)
+        let mut range = range.to_ascii_lowercase().replace("-sun", "-0");
+        if is_value(&range) && !step.is_empty() {
+            range = format!("{range}-{highest}");
+        }
+        is_standard.then(|| range + &step)
     };
     let items: Option<Vec<String>> = field.split(',').map(item).collect();
     Some(items?.join(","))
@@ -241,6 +256,11 @@ mod tests {
             "2026-05-17T00:00:00Z",
         );
         check("5/20 * * * *", now, "2026-05-13T18:45:00Z");
+        check(
+            "0 0 * * 1/3",
+            "2026-05-15T12:00:00Z",
+            "2026-05-17T00:00:00Z",
+        );
         check("*/100000 007 * * *", now, "2026-05-14T07:00:00Z");
         for wrong in [
             "",
@@ -258,6 +278,39 @@ mod tests {
         ] {
             assert!(wrong.parse::<Schedule>().is_err(), "{wrong}");
         }
+    }
+
+    #[test]
+    fn a_step_from_a_single_value_goes_on_to_the_end_of_its_field() {
+        let first_times = |position: usize, field: &str| {
+            let mut fields = ["0", "0", "0", "*", "*", "*"];
+            fields[position] = field;
+            if position == 4 {
+                // One run a month, so that the first times cover a year.
+                fields[3] = "1";
+            }
+            let schedule = parse(&fields).unwrap_or_else(|| panic!("{fields:?} is refused"));
+            let next = |after: &OffsetDateTime| schedule.next(*after, |_| UtcOffset::UTC);
+            let times = std::iter::successors(Some(datetime!(2025-12-31 23:59:59 UTC)), next);
+            times.take(32).collect::<Vec<_>>()
+        };
+        let ranges = [0..=59, 0..=59, 0..=23, 1..=31, 1..=12, 0..=7];
+        for (position, range) in ranges.into_iter().enumerate() {
+            for start in range.clone() {
+                for step in [1, 2, 3, 7] {
+                    let values = (start..=*range.end()).step_by(step);
+                    let list: Vec<String> = values.map(|value| value.to_string()).collect();
+                    assert_eq!(
+                        first_times(position, &format!("{start}/{step}")),
+                        first_times(position, &list.join(",")),
+                        "{start}/{step} in field {position}"
+                    );
+                }
+            }
+        }
+        assert_eq!(first_times(5, "Mon/2"), first_times(5, "mon,wed,fri,sun"));
+        assert_eq!(first_times(5, "sun/3"), first_times(5, "sun,wed,sat"));
+        assert_eq!(first_times(4, "feb/5"), first_times(4, "feb,jul,dec"));
     }
 
     #[test]
