@@ -14,7 +14,9 @@ pub(super) fn merge(base: &[u8], ours: &[u8], theirs: &[u8]) -> Option<Vec<u8>> 
         return Some(theirs.to_vec());
     }
     let base = lines(base);
-    let mut all = [changes(&base, ours), changes(&base, theirs)].concat();
+    let our_changes = changes(&base, ours, DIFF_TIMEOUT);
+    let their_changes = changes(&base, theirs, DIFF_TIMEOUT);
+    let mut all = [our_changes, their_changes].concat();
     all.sort_by_key(|(range, _)| (range.start, range.end));
     if !all.is_sorted_by(|(first, _), (second, _)| first.end <= second.start && first != second) {
         return None;
@@ -34,10 +36,12 @@ fn lines(text: &[u8]) -> Vec<&[u8]> {
 }
 
 /// Ranges of `base`, and what `changed` has in their place.
-fn changes(base: &[&[u8]], changed: &[u8]) -> Vec<(Range<usize>, Vec<u8>)> {
-    let (changed, deadline) = (lines(changed), Instant::now() + DIFF_TIMEOUT);
+fn changes(base: &[&[u8]], changed: &[u8], timeout: Duration) -> Vec<(Range<usize>, Vec<u8>)> {
+    let changed = lines(changed);
+    let deadline = Instant::now() + timeout;
     let (mut all, mut next) = (Vec::new(), 0);
-    for step in capture_diff_slices_deadline(Algorithm::Myers, base, &changed, Some(deadline)) {
+    // `Myers` has heuristics that count unchanged lines between large changes as changed, which would cause conflicts.
+    for step in capture_diff_slices_deadline(Algorithm::RawMyers, base, &changed, Some(deadline)) {
         let range = next..next + step.old_range().len();
         next = range.end;
         if step.tag() != DiffTag::Equal {
@@ -60,7 +64,7 @@ fn append(text: &mut Vec<u8>, lines: &[u8]) {
 mod tests {
     use rand::prelude::*;
 
-    use super::merge;
+    use super::*;
 
     #[test]
     fn only_changes_at_the_same_place_conflict() {
@@ -81,6 +85,27 @@ mod tests {
                 "{ours:?} {theirs:?}"
             );
         }
+    }
+
+    #[test]
+    fn unchanged_lines_in_a_rewritten_file_are_not_part_of_a_change() {
+        const SECTIONS: usize = 100;
+        let file = |value: &str| {
+            let settings =
+                |section: usize| (0..8).map(move |key| format!("{section}.{key}={value}\n"));
+            let sections: Vec<String> = (0..SECTIONS)
+                .map(|section| settings(section).collect())
+                .collect();
+            sections.join("#\n").into_bytes()
+        };
+        let base = file("old");
+        // The result must not depend on the speed of the machine.
+        let found = changes(&lines(&base), &file("new"), Duration::from_hours(1));
+        let ranges: Vec<_> = found.into_iter().map(|(range, _)| range).collect();
+        let expected: Vec<_> = (0..SECTIONS)
+            .map(|section| section * 9..section * 9 + 8)
+            .collect();
+        assert_eq!(ranges, expected);
     }
 
     #[test]
