@@ -57,7 +57,7 @@ impl SessionClient {
         let caller = self.caller(names::READ_CONTENT, "caches in folders")?;
         let store = AsciiMetadataValue::try_from(store.as_bytes());
         let store = store.map_err(|_| {
-            let why = "the path of a cache may only have ASCII letters";
+            let why = "the path of a cache must not contain control characters";
             ClientError::Refused(why.to_owned())
         })?;
         Ok(Contents { caller, store })
