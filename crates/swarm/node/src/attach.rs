@@ -160,7 +160,8 @@ impl SwarmNode {
     /// A dockerd that leads leaves an attachment pending while its node is paused or drained. It sends the task to the node
     /// once the node itself has reported it as assigned.
     async fn assign_to_self(&self, attachment: &str) -> Infallible {
-        for attempt in 0..=usize::MAX {
+        let mut attempt = 0;
+        loop {
             tokio::time::sleep(ASSIGNMENT_DELAY).await;
             let Some(session) = self
                 .session()
@@ -181,8 +182,8 @@ impl SwarmNode {
                     .update_task_status(request)
                     .await;
             }
+            attempt += 1;
         }
-        std::future::pending().await
     }
 
     /// Whether the leader is known to run skep, and not dockerd.
@@ -253,7 +254,8 @@ impl SwarmNode {
         self.ready().await.map_err(|error| refused(&error))?;
         let until = Instant::now() + self.inner.config.connect_timeout;
         let mut backoff = Backoff::doubling(Duration::from_millis(50), Duration::from_secs(1));
-        for attempt in 0..=usize::MAX {
+        let mut attempt = 0;
+        loop {
             let answer = match self.channel(attempt).await {
                 Ok(channel) => Ok(request.send(channel).await),
                 Err(error) => Err(refused(&error)),
@@ -267,8 +269,8 @@ impl SwarmNode {
                 return answer;
             }
             tokio::time::sleep(backoff.next_delay()).await;
+            attempt += 1;
         }
-        Err(refused(&SwarmError::ManagerNotReady))
     }
 
     /// Looks up an attachable network on a manager; `None` if none answers in time. dockerd does not support
