@@ -176,11 +176,11 @@ mod tests {
 
     #[test]
     fn only_a_build_after_an_edit_is_incremental() {
-        let line = "rustc --out-dir debug/deps";
+        let line = "rustc --out-dir build/skep/1f/out";
         assert_eq!(wrapped(Purpose::Test, false, line), line);
         assert_eq!(
             wrapped(Purpose::TestIncrementally, false, line),
-            "rustc --out-dir debug/deps -C incremental=debug/incremental"
+            "rustc --out-dir build/skep/1f/out -C incremental=build/skep/1f/incremental"
         );
     }
 }
