@@ -1,13 +1,11 @@
 //! Cross-compilation for ARM64, and `cargo xtask arm`: the architecture-specific tests, run by `qemu-user`.
 
-use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 
 use crate::command::run;
-use crate::debian::{self, Archive};
 use crate::packages;
 
 pub const TARGET: &str = "aarch64-unknown-linux-gnu";
@@ -18,12 +16,6 @@ const SKIPPED: [&str; 3] = [
     "links_never_leave_the_root",
     "a_part_is_within_or_refused",
     "the_kernel_takes_the_program",
-];
-/// Debian's newer Rust, which its browsers are built with, for both architectures.
-const COMPILER: [&str; 3] = [
-    "rustc-web",
-    "libstd-rust-web-dev:amd64",
-    "libstd-rust-web-dev:arm64",
 ];
 
 pub fn test() -> Result<()> {
@@ -45,12 +37,12 @@ pub fn test_if_installed() -> Result<()> {
     Ok(())
 }
 
-/// Configures cargo to cross-compile for ARM64, unless this machine is one. If the target is not installed
-/// (`rustup target add`), downloads Debian's compiler and standard library.
+/// Configures cargo to cross-compile for ARM64, unless this machine is one.
 pub fn prepare(cargo: &mut Command) -> Result<()> {
     if cfg!(target_arch = "aarch64") {
         return Ok(());
     }
+    require_library()?;
     packages::install_for_arm()?;
     for (setting, program) in [
         ("LINKER", "aarch64-linux-gnu-gcc"),
@@ -61,9 +53,15 @@ pub fn prepare(cargo: &mut Command) -> Result<()> {
             program,
         );
     }
-    if !has_library()? {
-        cargo.env("RUSTC", debian_compiler()?);
-    }
+    Ok(())
+}
+
+/// Fails unless the standard library for ARM64 is installed.
+pub fn require_library() -> Result<()> {
+    ensure!(
+        has_library()?,
+        "this Rust has no standard library for ARM64: run `rustup target add {TARGET}`"
+    );
     Ok(())
 }
 
@@ -72,32 +70,4 @@ fn has_library() -> Result<bool> {
     let sysroot = String::from_utf8(rustc.context("start rustc")?.stdout)?;
     let libraries = Path::new(sysroot.trim()).join("lib/rustlib");
     Ok(libraries.join(TARGET).join("lib").is_dir())
-}
-
-/// Downloads the compiler into `target` once, and returns its path.
-fn debian_compiler() -> Result<PathBuf> {
-    let target = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target");
-    let folder = target.canonicalize()?.join("debian-rust");
-    let program = folder.join("rustc");
-    if program.exists() {
-        return Ok(program);
-    }
-    eprintln!("xtask: fetching Debian's Rust: this one has no library for ARM64");
-    let archive = Archive {
-        release: &debian::release()?,
-        architectures: &["amd64", "arm64"],
-    };
-    // libc must match this machine's dynamic loader.
-    let is_library = |name: &str| name.starts_with("lib") && !name.starts_with("libc6");
-    archive.unpack(&COMPILER, is_library, &folder)?;
-    let at = folder.display();
-    let libraries = format!("{at}/usr/lib/x86_64-linux-gnu:{at}/lib/x86_64-linux-gnu");
-    let script = format!(
-        "#!/bin/sh\nLD_LIBRARY_PATH='{libraries}' exec '{at}/usr/bin/rustc' --sysroot '{at}/usr' \"$@\"\n"
-    );
-    let unfinished = folder.join("rustc.part");
-    std::fs::write(&unfinished, script)?;
-    std::fs::set_permissions(&unfinished, std::fs::Permissions::from_mode(0o755))?;
-    std::fs::rename(&unfinished, &program)?;
-    Ok(program)
 }

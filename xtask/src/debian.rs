@@ -7,92 +7,62 @@ use anyhow::{Context, Result, bail};
 
 use crate::command::run;
 
-/// The Debian release and architectures to download packages for.
-pub struct Archive<'a> {
-    pub release: &'a str,
-    /// Debian's architecture names. Empty for the native one.
-    pub architectures: &'a [&'a str],
+/// Unpacks packages of a Debian release into a folder, without their dependencies.
+pub fn unpack(release: &str, packages: &[&str], folder: &Path) -> Result<()> {
+    let work = folder.with_extension("work");
+    let _ = std::fs::remove_dir_all(&work);
+    let _ = std::fs::remove_dir_all(folder);
+    for part in ["lists/partial", "cache/archives/partial", "unpacked"] {
+        std::fs::create_dir_all(work.join(part))?;
+    }
+    let work = work.canonicalize()?;
+    configure_apt(release, &work)?;
+    let apt_get = |arguments: &[&str]| {
+        let mut command = Command::new("apt-get");
+        command.args(arguments).current_dir(&work);
+        command.env("APT_CONFIG", work.join("settings"));
+        command
+    };
+    run(&mut apt_get(&["update", "-qq"]))?;
+    let download = ["download", "-qq", "-o", "APT::Sandbox::User=root"];
+    run(apt_get(&download).args(packages))?;
+    for entry in std::fs::read_dir(&work)? {
+        let path = entry?.path();
+        if path.extension().is_some_and(|extension| extension == "deb") {
+            run(Command::new("dpkg")
+                .arg("-x")
+                .arg(&path)
+                .arg(work.join("unpacked")))?;
+        }
+    }
+    std::fs::rename(work.join("unpacked"), folder)?;
+    Ok(std::fs::remove_dir_all(&work)?)
 }
 
-impl Archive<'_> {
-    /// Unpacks packages into a folder, with the dependencies that `include` accepts.
-    pub fn unpack(
-        &self,
-        packages: &[&str],
-        include: impl Fn(&str) -> bool,
-        folder: &Path,
-    ) -> Result<()> {
-        let work = folder.with_extension("work");
-        let _ = std::fs::remove_dir_all(&work);
-        let _ = std::fs::remove_dir_all(folder);
-        for part in ["lists/partial", "cache/archives/partial", "unpacked"] {
-            std::fs::create_dir_all(work.join(part))?;
-        }
-        let work = work.canonicalize()?;
-        self.configure(&work)?;
-        let apt = |program: &str, arguments: &[&str]| {
-            let mut command = Command::new(program);
-            command.args(arguments).current_dir(&work);
-            command.env("APT_CONFIG", work.join("settings"));
-            command
-        };
-        run(&mut apt("apt-get", &["update", "-qq"]))?;
-        let mut names: Vec<String> = packages.iter().map(|name| (*name).to_owned()).collect();
-        let mut resolved = 0;
-        while let Some(name) = names.get(resolved) {
-            let output = apt("apt-cache", &["depends", "--important", name]).output()?;
-            let text = String::from_utf8(output.stdout)?;
-            let words = text.lines().filter_map(|line| line.split_once("Depends: "));
-            for (_, dependency) in words {
-                if include(dependency) && !names.iter().any(|name| name == dependency) {
-                    names.push(dependency.to_owned());
-                }
-            }
-            resolved += 1;
-        }
-        let download = ["download", "-qq", "-o", "APT::Sandbox::User=root"];
-        run(apt("apt-get", &download).args(&names))?;
-        for entry in std::fs::read_dir(&work)? {
-            let path = entry?.path();
-            if path.extension().is_some_and(|extension| extension == "deb") {
-                run(Command::new("dpkg")
-                    .arg("-x")
-                    .arg(&path)
-                    .arg(work.join("unpacked")))?;
-            }
-        }
-        std::fs::rename(work.join("unpacked"), folder)?;
-        Ok(std::fs::remove_dir_all(&work)?)
+/// Configures apt to use only this release, and to ignore installed packages.
+fn configure_apt(release: &str, work: &Path) -> Result<()> {
+    let key = "signed-by=/usr/share/keyrings/debian-archive-keyring.gpg";
+    let mirrors = mirrors();
+    let Some(mirror) = mirrors.iter().find(|address| !is_security(address)) else {
+        bail!("no Debian mirror in /etc/apt: this needs Debian");
+    };
+    let mut lines = format!("deb [{key}] {mirror} {release} main\n");
+    // sid has no security suite.
+    let updates = mirrors.iter().find(|address| is_security(address));
+    if let Some(mirror) = updates.filter(|_| release != "sid") {
+        lines += &format!("deb [{key}] {mirror} {release}-security main\n");
     }
-
-    /// Configures apt to use only this archive, and to ignore installed packages.
-    fn configure(&self, work: &Path) -> Result<()> {
-        let key = "signed-by=/usr/share/keyrings/debian-archive-keyring.gpg";
-        let (release, mirrors) = (self.release, mirrors());
-        let Some(mirror) = mirrors.iter().find(|address| !is_security(address)) else {
-            bail!("no Debian mirror in /etc/apt: this needs Debian");
-        };
-        let mut lines = format!("deb [{key}] {mirror} {release} main\n");
-        // Newer compilers are in the security suite, which sid does not have.
-        let updates = mirrors.iter().find(|address| is_security(address));
-        if let Some(mirror) = updates.filter(|_| release != "sid") {
-            lines += &format!("deb [{key}] {mirror} {release}-security main\n");
-        }
-        std::fs::write(work.join("sources"), lines)?;
-        let at = work.display();
-        let mut settings = format!(
-            "Dir::Etc::sourcelist \"{at}/sources\";\nDir::Etc::sourceparts \"/dev/null\";\n\
-             Dir::State::lists \"{at}/lists\";\nDir::Cache \"{at}/cache\";\nDir::State::status \"/dev/null\";\n"
-        );
-        for architecture in self.architectures {
-            settings += &format!("APT::Architectures:: \"{architecture}\";\n");
-        }
-        Ok(std::fs::write(work.join("settings"), settings)?)
-    }
+    std::fs::write(work.join("sources"), lines)?;
+    let at = work.display();
+    let settings = format!(
+        "Dir::Etc::sourcelist \"{at}/sources\";\nDir::Etc::sourceparts \"/dev/null\";\n\
+         Dir::State::lists \"{at}/lists\";\nDir::Cache \"{at}/cache\";\nDir::State::status \"/dev/null\";\n"
+    );
+    Ok(std::fs::write(work.join("settings"), settings)?)
 }
 
 /// This system's release codename, if it is Debian.
-pub fn release() -> Result<String> {
+fn release() -> Result<String> {
     let text = std::fs::read_to_string("/etc/os-release").context("read /etc/os-release")?;
     let value = |key: &str| text.lines().find_map(|line| line.strip_prefix(key));
     match (value("ID="), value("VERSION_CODENAME=")) {

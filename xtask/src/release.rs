@@ -31,6 +31,10 @@ pub fn run(args: &[String]) -> Result<()> {
     if targets.is_empty() {
         targets.extend(LINUX);
     }
+    // The builds for the other targets take minutes, so this is checked first.
+    if targets.contains(&arm::TARGET) {
+        arm::require_library()?;
+    }
     let folder = target_folder().join("release-files");
     // All that is in the folder gets signed.
     if folder.exists() {

@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Result, bail};
 
-use crate::debian::Archive;
+use crate::debian;
 
 /// Debian's releases, newest first.
 const RELEASES: [&str; 2] = ["sid", "trixie"];
@@ -24,12 +24,8 @@ pub fn install() -> Result<()> {
     let folder = super::path("docker-engine");
     for release in RELEASES {
         eprintln!("xtask: fetching the dockerd of Debian {release}");
-        let archive = Archive {
-            release,
-            architectures: &[],
-        };
         let unpacked = folder.with_extension("packages");
-        archive.unpack(&PACKAGES, |_| false, &unpacked)?;
+        debian::unpack(release, &PACKAGES, &unpacked)?;
         let _ = std::fs::remove_dir_all(&folder);
         std::fs::create_dir_all(&folder)?;
         for (from, name) in PROGRAMS {

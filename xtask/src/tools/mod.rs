@@ -20,7 +20,7 @@ use anyhow::{Context as _, Result, ensure};
 
 pub use self::programs::NEXTEST_VERSION;
 use crate::compiler::own_path;
-use crate::debian::Archive;
+use crate::debian;
 
 /// Shared by all checkouts on a machine.
 const CACHE: &str = "/var/cache/skep-test-tools";
@@ -58,13 +58,9 @@ pub fn install_with_newest() -> Result<()> {
 /// Unpacks rsync and an SSH server, which only a benchmark uses. Call it after [`install`].
 pub fn install_rsync() -> Result<()> {
     let packages = ["rsync", "libpopt0", "openssh-server", "libwrap0"];
-    let archive = Archive {
-        release: "bookworm",
-        architectures: &[],
-    };
     let _lock = lock()?;
     step("rsync", &packages.join(" "), || {
-        namespace::within(|| archive.unpack(&packages, |_| false, &path("rsync")))
+        namespace::within(|| debian::unpack("bookworm", &packages, &path("rsync")))
     })
 }
 
@@ -79,13 +75,9 @@ pub fn install_tunnel_bench() -> Result<()> {
         "wrk",
         "libluajit-5.1-2",
     ];
-    let archive = Archive {
-        release: "bookworm",
-        architectures: &[],
-    };
     let _lock = lock()?;
     step("tunnel-bench", &packages.join(" "), || {
-        namespace::within(|| archive.unpack(&packages, |_| false, &path("tunnel-bench")))
+        namespace::within(|| debian::unpack("bookworm", &packages, &path("tunnel-bench")))
     })
 }
 

@@ -3,19 +3,15 @@
 use anyhow::{Context, Result};
 
 use super::path;
-use crate::debian::Archive;
+use crate::debian;
 
 const PACKAGES: [&str; 2] = ["docker-buildx", "docker-compose"];
 const PLUGIN_DIR: &str = "usr/libexec/docker/cli-plugins";
 
 pub fn install(release: &str, folder: &str) -> Result<()> {
     let plugins = path("docker-plugins").join(folder);
-    let archive = Archive {
-        release,
-        architectures: &[],
-    };
     let unpacked = path("unpacked");
-    archive.unpack(&PACKAGES, |_| false, &unpacked)?;
+    debian::unpack(release, &PACKAGES, &unpacked)?;
     std::fs::create_dir_all(&plugins)?;
     for name in PACKAGES {
         let from = unpacked.join(PLUGIN_DIR).join(name);
