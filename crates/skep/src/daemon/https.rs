@@ -7,12 +7,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rustls::ServerConfig;
+use rustls::server::WebPkiClientVerifier;
 use skep_client::Io;
 use skep_image::SwarmIdentity;
 use skep_node::SwarmNode;
 use skep_rpc::{Credentials, optional_node_verifier};
+use skep_tls::Acceptor;
 use tokio::net::TcpListener;
-use tokio_rustls::TlsAcceptor;
 
 use super::plain;
 use super::tls::{self, TlsError};
@@ -26,7 +27,7 @@ const ACCEPT_RETRY_PAUSE: Duration = Duration::from_millis(100);
 pub enum Security {
     /// Without a certificate of its own.
     None,
-    Files(Arc<ServerConfig>),
+    Files(Acceptor),
     /// With a certificate by the swarm's root, for this host's name and addresses.
     Node {
         node: SwarmNode,
@@ -54,10 +55,8 @@ impl Security {
             key,
             ..others.clone()
         };
-        let mut config = ServerConfig::clone(&*tls::server_config(&files)?);
         // Websockets are asked for in HTTP/1.1.
-        config.alpn_protocols = vec![b"http/1.1".to_vec()];
-        Ok(Self::Files(Arc::new(config)))
+        Ok(Self::Files(tls::acceptor(&files, &[b"http/1.1"])?))
     }
 
     pub fn scheme(&self) -> &'static str {
@@ -75,7 +74,7 @@ impl Security {
     ) where
         F: Future<Output = ()> + Send + 'static,
     {
-        let mut of_node: Option<(Arc<Credentials>, TlsAcceptor)> = None;
+        let mut of_node: Option<(Arc<Credentials>, Acceptor)> = None;
         loop {
             let (io, peer) = match listener.accept().await {
                 Ok(accepted) => accepted,
@@ -88,7 +87,7 @@ impl Security {
             let _ = io.set_nodelay(true);
             let acceptor = match self {
                 Self::None => None,
-                Self::Files(config) => Some(TlsAcceptor::from(config.clone())),
+                Self::Files(acceptor) => Some(acceptor.clone()),
                 Self::Node {
                     node,
                     address,
@@ -165,8 +164,8 @@ fn acceptor_of(
     node: &SwarmNode,
     address: SocketAddr,
     knows_nodes: bool,
-    known: &mut Option<(Arc<Credentials>, TlsAcceptor)>,
-) -> Option<TlsAcceptor> {
+    known: &mut Option<(Arc<Credentials>, Acceptor)>,
+) -> Option<Acceptor> {
     let credentials = node.identity()?.current();
     if let Some((of, acceptor)) = known
         && Arc::ptr_eq(of, &credentials)
@@ -184,17 +183,20 @@ fn acceptor_of(
             (own, credentials.key().private_key_der())
         }
     };
-    let provider = Arc::new(skep_tls::provider());
-    let builder = ServerConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()
-        .ok()?;
-    let builder = match knows_nodes {
-        true => builder.with_client_cert_verifier(optional_node_verifier(&credentials)?),
-        false => builder.with_no_client_auth(),
+    let verifier = if knows_nodes {
+        optional_node_verifier(&credentials)?
+    } else {
+        WebPkiClientVerifier::no_client_auth()
     };
-    let mut config = builder.with_single_cert(chain, key).ok()?;
-    config.alpn_protocols = vec![b"http/1.1".to_vec()];
-    let acceptor = TlsAcceptor::from(Arc::new(config));
+    let acceptor = Acceptor::new(skep_tls::provider(), |provider| {
+        let mut config = ServerConfig::builder_with_provider(provider)
+            .with_safe_default_protocol_versions()?
+            .with_client_cert_verifier(Arc::clone(&verifier))
+            .with_single_cert(chain.clone(), key.clone_key())?;
+        config.alpn_protocols = vec![b"http/1.1".to_vec()];
+        Ok::<_, rustls::Error>(config)
+    })
+    .ok()?;
     *known = Some((credentials, acceptor.clone()));
     Some(acceptor)
 }

@@ -2,11 +2,9 @@
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
-use rustls::ServerConfig;
+use skep_tls::Acceptor;
 use tokio::net::{TcpListener, UnixListener};
-use tokio_rustls::TlsAcceptor;
 
 use super::activation;
 use super::tls::{self, TlsError};
@@ -61,7 +59,7 @@ pub enum Listener {
 
 /// A TLS server's settings.
 #[derive(Clone)]
-pub struct Tls(pub TlsAcceptor);
+pub struct Tls(pub Acceptor);
 
 impl std::fmt::Debug for Tls {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -263,8 +261,8 @@ async fn bind_tcp(rest: &str, config: &TlsConfig) -> Result<Listener, ListenErro
 pub(super) fn acceptor(address: &str, config: &TlsConfig) -> Result<Option<Tls>, ListenError> {
     match config.enabled {
         Some(true) => {
-            let server: Arc<ServerConfig> = tls::server_config(config)?;
-            Ok(Some(Tls(TlsAcceptor::from(server))))
+            let acceptor = tls::acceptor(config, &[b"h2", b"http/1.1"])?;
+            Ok(Some(Tls(acceptor)))
         }
         Some(false) => {
             tracing::warn!(

@@ -3,10 +3,12 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::WebPkiClientVerifier;
 use rustls::{RootCertStore, ServerConfig};
+use skep_tls::Acceptor;
 
 use crate::settings::config::TlsConfig;
 
@@ -39,8 +41,19 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
     }
 }
 
-/// A server's settings, with the certificates that the configuration names.
-pub fn server_config(config: &TlsConfig) -> Result<Arc<ServerConfig>, TlsError> {
+/// Accepts connections for these ALPN protocols, with the certificates that the configuration names.
+pub fn acceptor(config: &TlsConfig, protocols: &[&[u8]]) -> Result<Acceptor, TlsError> {
+    Acceptor::new(skep_tls::provider(), |provider| {
+        let mut server = server_config(config, provider)?;
+        server.alpn_protocols = protocols.iter().map(|protocol| protocol.to_vec()).collect();
+        Ok(server)
+    })
+}
+
+fn server_config(
+    config: &TlsConfig,
+    provider: Arc<CryptoProvider>,
+) -> Result<ServerConfig, TlsError> {
     let read = |path: &Path| {
         let path = path.to_owned();
         move |reason| TlsError::Read { path, reason }
@@ -48,7 +61,6 @@ pub fn server_config(config: &TlsConfig) -> Result<Arc<ServerConfig>, TlsError> 
     let chain = certificates(&config.cert).map_err(read(&config.cert))?;
     let key = PrivateKeyDer::from_pem_file(&config.key)
         .map_err(|err| read(&config.key)(err.to_string()))?;
-    let provider = Arc::new(skep_tls::provider());
     let pair = |reason: String| TlsError::Pair {
         cert: config.cert.clone(),
         key: config.key.clone(),
@@ -71,9 +83,7 @@ pub fn server_config(config: &TlsConfig) -> Result<Arc<ServerConfig>, TlsError> 
     } else {
         builder.with_no_client_auth()
     };
-    let mut server = builder
+    builder
         .with_single_cert(chain, key)
-        .map_err(|err| pair(err.to_string()))?;
-    server.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-    Ok(Arc::new(server))
+        .map_err(|err| pair(err.to_string()))
 }

@@ -13,7 +13,7 @@ use tokio::io::AsyncReadExt as _;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
-use tokio_rustls::{LazyConfigAcceptor, TlsAcceptor};
+use tokio_rustls::LazyConfigAcceptor;
 
 use crate::certificates::CHALLENGE_PROTOCOL;
 use crate::exchange::From;
@@ -110,9 +110,8 @@ impl Host {
             Some((service, false)) => return Ok(self.stream_to(service, stream, is_postgres)),
             Some((service, true)) => {
                 let configs = self.proxy.shared.tls_for(port, &name.unwrap_or_default())?;
-                let acceptor = TlsAcceptor::from(Arc::clone(&configs.stream));
-                let inside =
-                    tokio::time::timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await??;
+                let handshake = configs.stream.accept(stream);
+                let inside = tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake).await??;
                 return Ok(self.stream_to(service, inside, false));
             }
             None if is_postgres => return Err(io::Error::other("no TCP route has this name")),
@@ -191,11 +190,12 @@ async fn terminate_tls(
     };
     requests.from.tls_policy =
         (!Arc::ptr_eq(&configs, &shared.tls)).then(|| Arc::new(configs.policy.clone()));
-    let mut config = Arc::clone(if is_mutual {
+    let acceptor = if is_mutual {
         &configs.mutual
     } else {
         &configs.http
-    });
+    };
+    let mut config = acceptor.config_for(&hello.client_hello());
     if let Some(certificate) = address.and_then(|it| shared.certificates.find(&it)) {
         Arc::<ServerConfig>::make_mut(&mut config).cert_resolver =
             Arc::new(SingleCertAndKey::from(certificate));

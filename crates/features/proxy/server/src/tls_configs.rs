@@ -7,6 +7,7 @@ use rustls::ServerConfig;
 use rustls::version::{TLS12, TLS13};
 use skep_middleware::client_certificate::AnyClient;
 use skep_middleware::table::TlsPolicy;
+use skep_tls::Acceptor;
 
 use crate::certificates::{CHALLENGE_PROTOCOL, Certificates};
 
@@ -16,11 +17,11 @@ const HTTP: [&[u8]; 4] = [b"h2", b"http/1.1", b"http/1.0", CHALLENGE_PROTOCOL];
 #[derive(Debug)]
 pub(crate) struct TlsConfigs {
     pub policy: TlsPolicy,
-    pub http: Arc<ServerConfig>,
+    pub http: Acceptor,
     /// Asks for a client certificate.
-    pub mutual: Arc<ServerConfig>,
+    pub mutual: Acceptor,
     /// For what is not HTTP.
-    pub stream: Arc<ServerConfig>,
+    pub stream: Acceptor,
 }
 
 impl TlsConfigs {
@@ -41,7 +42,7 @@ fn server(
     policy: &TlsPolicy,
     protocols: &[&[u8]],
     is_mutual: bool,
-) -> io::Result<Arc<ServerConfig>> {
+) -> io::Result<Acceptor> {
     let allows = |list: &[String], name: Option<&str>| {
         list.is_empty()
             || list
@@ -59,19 +60,21 @@ fn server(
         (!policy.refuses_tls13).then_some(&TLS13),
         (!policy.refuses_tls12).then_some(&TLS12),
     ];
-    let any_client = AnyClient(provider.signature_verification_algorithms);
-    let builder = ServerConfig::builder_with_provider(Arc::new(provider))
-        .with_protocol_versions(&Vec::from_iter(versions.into_iter().flatten()))
-        .map_err(io::Error::other)?;
-    let builder = match is_mutual {
-        true => builder.with_client_cert_verifier(Arc::new(any_client)),
-        false => builder.with_no_client_auth(),
-    };
-    let resolver = Arc::clone(certificates);
-    let mut config = builder.with_cert_resolver(resolver);
-    config.alpn_protocols = protocols.iter().map(|protocol| protocol.to_vec()).collect();
-    // Session resumption saves a returning client the full handshake.
-    config.ticketer = rustls::crypto::ring::Ticketer::new().map_err(io::Error::other)?;
-    config.send_tls13_tickets = 1;
-    Ok(Arc::new(config))
+    Acceptor::new(provider, |provider| {
+        let any_client = AnyClient(provider.signature_verification_algorithms);
+        let builder = ServerConfig::builder_with_provider(provider)
+            .with_protocol_versions(&Vec::from_iter(versions.into_iter().flatten()))
+            .map_err(io::Error::other)?;
+        let builder = match is_mutual {
+            true => builder.with_client_cert_verifier(Arc::new(any_client)),
+            false => builder.with_no_client_auth(),
+        };
+        let resolver = Arc::clone(certificates);
+        let mut config = builder.with_cert_resolver(resolver);
+        config.alpn_protocols = protocols.iter().map(|protocol| protocol.to_vec()).collect();
+        // Session resumption saves a returning client the full handshake.
+        config.ticketer = rustls::crypto::ring::Ticketer::new().map_err(io::Error::other)?;
+        config.send_tls13_tickets = 1;
+        Ok(config)
+    })
 }

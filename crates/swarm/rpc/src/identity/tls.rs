@@ -39,7 +39,9 @@ pub fn server_config(
         .allow_unauthenticated()
         .build()
         .map_err(TlsError::Roots)?;
-    let mut config = ServerConfig::builder_with_provider(provider())
+    // Its clients are nodes, which all prefer X25519 or P-256.
+    let algorithms = skep_tls::without_p384(skep_tls::provider());
+    let mut config = ServerConfig::builder_with_provider(Arc::new(algorithms))
         .with_safe_default_protocol_versions()
         .map_err(TlsError::Certificate)?
         .with_client_cert_verifier(verifier)

@@ -2,7 +2,7 @@
 
 use rustls::pki_types::ServerName;
 use skep_middleware::table::{Certificate, Stream};
-use tokio_rustls::{TlsAcceptor, TlsConnector};
+use tokio_rustls::TlsConnector;
 
 use super::*;
 use crate::trust;
@@ -32,8 +32,7 @@ fn certificate(name: &str) -> Certificate {
 async fn secure_talker(name: &'static str) -> SocketAddr {
     let shared = Shared::new().unwrap();
     shared.set_certificates(&[certificate(name)]);
-    let tls = Arc::clone(&shared.tls.stream);
-    let acceptor = TlsAcceptor::from(tls);
+    let acceptor = shared.tls.stream.clone();
     serve(move |stream| {
         let acceptor = acceptor.clone();
         async move {
