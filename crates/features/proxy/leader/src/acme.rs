@@ -13,6 +13,7 @@ use skep_store::records::{Json, Record};
 use super::budget::Permit;
 use super::ca::CaConfig;
 use super::challenge::{ChallengeSolver, POLLING};
+use super::keys;
 use super::leaf::Leaf;
 use super::order_error::OrderError;
 use super::server::FrontStates;
@@ -55,6 +56,8 @@ pub(super) async fn order(
     let names = &spec.names;
     let failed = |error: instant_acme::Error| OrderError::from(error).at(directory);
     let ready = async {
+        let (key, request) = keys::signing_request(names.clone())
+            .map_err(|error| format!("make the certificate request: {error}"))?;
         let (mut order, account) = {
             // One at a time, or each would open an account.
             let _accounts = states.accounts.lock().await;
@@ -70,17 +73,17 @@ pub(super) async fn order(
         let proven = solver.solve(&mut order, account.key_thumbprint()).await;
         solver.clean_up().await;
         proven.map_err(|error| error.at(directory))?;
-        Ok::<Order, OrderError>(order)
+        Ok::<_, OrderError>((order, key, request))
     };
-    let mut order = match ready.await {
-        Ok(order) => order,
+    let (mut order, key, request) = match ready.await {
+        Ok(ready) => ready,
         Err(error) => {
             permit.not_issued(store).await;
             return Err(error);
         }
     };
     // From here on the CA may have issued a certificate, whatever becomes of it.
-    let key = order.finalize().await.map_err(failed)?;
+    order.finalize_csr(request.der()).await.map_err(failed)?;
     let chain = order.poll_certificate(&POLLING).await;
     let chain = chain.map_err(failed)?;
     let leaf = Leaf::read(&chain).ok_or("the CA's certificate cannot be read")?;
@@ -88,7 +91,7 @@ pub(super) async fn order(
         names: names.to_vec(),
         expires: leaf.end,
         chain,
-        key,
+        key: key.serialize_pem(),
         directory: directory.to_owned(),
         ..FrontCertificate::default()
     })

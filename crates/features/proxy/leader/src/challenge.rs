@@ -9,7 +9,7 @@ use instant_acme::{
     AuthorizationState, AuthorizationStatus, ChallengeType, Identifier, Order, OrderStatus,
     RetryPolicy,
 };
-use rcgen::{CertificateParams, CustomExtension, KeyPair};
+use rcgen::{CertificateParams, CustomExtension};
 use sha2::{Digest as _, Sha256};
 use skep_acme_dns::{Provider, Records};
 use skep_objects::skep_v1::FrontCertificate;
@@ -209,7 +209,7 @@ fn certificate(name: &str, digest: &[u8]) -> Result<FrontCertificate, String> {
     let failed = |error: rcgen::Error| error.to_string();
     let mut params = CertificateParams::new(vec![name.to_owned()]).map_err(failed)?;
     params.custom_extensions = vec![CustomExtension::new_acme_identifier(digest)];
-    let key = KeyPair::generate().map_err(failed)?;
+    let key = crate::keys::generate().map_err(failed)?;
     Ok(FrontCertificate {
         names: vec![name.to_owned()],
         chain: params.self_signed(&key).map_err(failed)?.pem(),

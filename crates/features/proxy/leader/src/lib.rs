@@ -33,6 +33,7 @@ pub mod fuzz;
 mod import;
 mod inputs;
 mod inventory;
+mod keys;
 mod leaf;
 mod listing;
 mod maintenance;

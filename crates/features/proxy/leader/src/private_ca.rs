@@ -10,6 +10,8 @@ use skep_store::records::{Json, Record};
 use skep_store::{Store, Tx, TxError};
 use time::{Duration, OffsetDateTime};
 
+use crate::keys;
+
 const NAME: &str = "private-ca";
 const CA_LIFETIME: Duration = Duration::days(20 * 365);
 /// Apple's systems refuse server certificates for more than 825 days.
@@ -51,7 +53,7 @@ impl PrivateCa {
         )?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        let key = KeyPair::generate()?;
+        let key = keys::generate()?;
         Ok(Self {
             certificate: params.self_signed(&key)?.pem(),
             key: key.serialize_pem(),
@@ -69,7 +71,7 @@ impl PrivateCa {
         params.use_authority_key_identifier_extension = true;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
-        let key = KeyPair::generate()?;
+        let key = keys::generate()?;
         Ok(FrontCertificate {
             names: names.to_vec(),
             chain: params.signed_by(&key, &issuer)?.pem(),

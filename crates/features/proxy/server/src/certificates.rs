@@ -131,9 +131,11 @@ fn read(
 }
 
 fn fallback(provider: &CryptoProvider) -> Option<Arc<CertifiedKey>> {
-    let made = rcgen::generate_simple_self_signed(vec!["skep.invalid".to_owned()]).ok()?;
-    let key = PrivateKeyDer::try_from(made.signing_key.serialize_der()).ok()?;
-    let chain = vec![made.cert.der().clone()];
+    // rcgen's default is P-384, which makes handshakes slow.
+    let pair = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).ok()?;
+    let params = rcgen::CertificateParams::new(["skep.invalid".to_owned()]).ok()?;
+    let chain = vec![params.self_signed(&pair).ok()?.der().clone()];
+    let key = PrivateKeyDer::try_from(pair.serialize_der()).ok()?;
     CertifiedKey::from_der(chain, key, provider)
         .ok()
         .map(Arc::new)

@@ -100,11 +100,13 @@ fn free_address() -> Result<SocketAddr> {
 impl Fixture {
     pub fn new() -> Result<Self> {
         let folder = tempfile::tempdir()?;
-        let made = rcgen::generate_simple_self_signed(vec![NAME.to_owned()])?;
+        // The kind of key that skep's certificates have.
+        let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
+        let params = rcgen::CertificateParams::new([NAME.to_owned()])?;
         let certificate = Certificate {
             names: vec![NAME.to_owned()],
-            chain: made.cert.pem(),
-            key: made.signing_key.serialize_pem(),
+            chain: params.self_signed(&key)?.pem(),
+            key: key.serialize_pem(),
             is_challenge: false,
         };
         let both = format!("{}{}", certificate.chain, certificate.key);
