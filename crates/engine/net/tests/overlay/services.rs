@@ -15,6 +15,9 @@ fn a_service_address_is_balanced_over_all_tasks() {
         let even: BTreeMap<String, usize> =
             [("a 10.0.1.5".to_owned(), 10), ("b 10.0.1.5".to_owned(), 10)].into();
         assert_eq!(tally(20, || ask(&c, "10.0.1.2:80")), even);
+        // The result must not depend on the source ports that the kernel would pick.
+        let ephemeral_ports = "/proc/sys/net/ipv4/ip_local_port_range";
+        c.run(|| std::fs::write(ephemeral_ports, "40000 40000").unwrap());
         assert_eq!(tally(20, || ask_udp(&c, "10.0.1.2:80")), even);
         // A task that is its own backend half the time.
         let hairpin = tally(20, || ask(&a, "10.0.1.2:80"));

@@ -11,7 +11,7 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 
 use rustix::mount::{MountPropagationFlags, mount_change};
@@ -284,7 +284,7 @@ fn ask_for(namespace: &Namespace, to: &str, timeout: Duration) -> String {
     })
 }
 
-/// Asks a UDP server.
+/// Asks a UDP server. Each call is a new flow, so a load balancer picks a task for it.
 pub fn ask_udp(namespace: &Namespace, to: &str) -> String {
     ask_udp_for(namespace, to, ANSWER_TIMEOUT)
 }
@@ -302,6 +302,15 @@ pub fn refused_udp(socket: &UdpSocket) {
     assert_eq!(error.kind(), std::io::ErrorKind::ConnectionRefused);
 }
 
+/// Returns a source port that no earlier request has used, below the range of ephemeral ports.
+///
+/// The kernel picks ephemeral UDP ports at random and sometimes repeats one. Connection tracking
+/// then treats the request as part of the earlier flow, and sends it to the same task.
+fn unused_source_port() -> u16 {
+    static NEXT: AtomicU16 = AtomicU16::new(20_000);
+    NEXT.fetch_add(1, Ordering::Relaxed)
+}
+
 fn ask_udp_for(namespace: &Namespace, to: &str, timeout: Duration) -> String {
     let to: SocketAddr = to.parse().unwrap();
     namespace.run(|| {
@@ -311,7 +320,7 @@ fn ask_udp_for(namespace: &Namespace, to: &str, timeout: Duration) -> String {
             [0_u16; 8].into()
         };
         let ask = || {
-            let socket = UdpSocket::bind((any, 0))?;
+            let socket = UdpSocket::bind((any, unused_source_port()))?;
             socket.set_read_timeout(Some(timeout))?;
             socket.connect(to)?;
             socket.send(b"?")?;
