@@ -41,6 +41,21 @@ page() { says "${2:-hello}" curl -sS --max-time 5 "http://${1:-127.0.0.1:8080}/"
 # tell NAME VALUE: a variable for all later steps, on the other server too.
 tell() { printf '%s=%q\n' "$1" "$2" >>/run/told; }
 
+# remove_docker: leaves a server on which Docker is not installed.
+remove_docker() {
+  dpkg --purge --force-depends docker.io >/dev/null; rm -f /usr/local/bin/docker
+}
+
+# set_up_operator: gives this server its own copy of the program and an SSH key. Later steps have the public key in KEY.
+set_up_operator() {
+  dpkg-deb -x /packages/skep_[0-9]*.deb /root/own
+  tell PATH "/root/own/usr/bin:$PATH"
+  ssh-keygen -q -t ed25519 -N '' -f /root/.ssh/id_ed25519
+  printf 'StrictHostKeyChecking no\nLogLevel ERROR\n' >/root/.ssh/config
+  cat /root/.ssh/id_ed25519.pub >>/root/.ssh/authorized_keys
+  tell KEY "$(cat /root/.ssh/id_ed25519.pub)"
+}
+
 # web_root: writes an archive with busybox, curl, and the page "hello".
 web_root() {
   local root; root=$(mktemp -d)

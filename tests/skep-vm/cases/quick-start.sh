@@ -4,16 +4,11 @@
 # kernel: own
 
 ### a: the operator has the program and a key
-dpkg --purge --force-depends docker.io >/dev/null; rm -f /usr/local/bin/docker
-dpkg-deb -x /packages/skep_[0-9]*.deb /root/own
-tell PATH "/root/own/usr/bin:$PATH"
-ssh-keygen -q -t ed25519 -N '' -f /root/.ssh/id_ed25519
-printf 'StrictHostKeyChecking no\nLogLevel ERROR\n' >/root/.ssh/config
-cat /root/.ssh/id_ed25519.pub >>/root/.ssh/authorized_keys
-tell KEY "$(cat /root/.ssh/id_ed25519.pub)"
+remove_docker
+set_up_operator
 
 ### b: a server with ufw
-dpkg --purge --force-depends docker.io >/dev/null; rm -f /usr/local/bin/docker
+remove_docker
 echo "$KEY" >>/root/.ssh/authorized_keys
 ufw allow 22/tcp; ufw --force enable
 

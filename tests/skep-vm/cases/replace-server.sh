@@ -4,25 +4,20 @@
 # kernel: own
 
 ### a: the operator has the program, a key and a file share
-dpkg --purge --force-depends docker.io >/dev/null; rm -f /usr/local/bin/docker
-dpkg-deb -x /packages/skep_[0-9]*.deb /root/own
-tell PATH "/root/own/usr/bin:$PATH"
-ssh-keygen -q -t ed25519 -N '' -f /root/.ssh/id_ed25519
-printf 'StrictHostKeyChecking no\nLogLevel ERROR\n' >/root/.ssh/config
-cat /root/.ssh/id_ed25519.pub >>/root/.ssh/authorized_keys
-tell KEY "$(cat /root/.ssh/id_ed25519.pub)"
+remove_docker
+set_up_operator
 mkdir /backups
 echo '/backups 192.0.2.0/24(rw,no_root_squash,no_subtree_check)' >/etc/exports
 systemctl start nfs-server
 
 ### b: the future worker has the share
-dpkg --purge --force-depends docker.io >/dev/null; rm -f /usr/local/bin/docker
+remove_docker
 echo "$KEY" >>/root/.ssh/authorized_keys
 mkdir /backups; mount 192.0.2.1:/backups /backups
 tell WORKER "$(hostname)"
 
 ### c: the spare server has the share
-dpkg --purge --force-depends docker.io >/dev/null; rm -f /usr/local/bin/docker
+remove_docker
 echo "$KEY" >>/root/.ssh/authorized_keys
 mkdir /backups; mount 192.0.2.1:/backups /backups
 
