@@ -140,6 +140,49 @@ fn a_built_name_means_the_newest_build_in_the_swarm() {
 }
 
 #[test]
+fn a_new_tag_is_known_to_the_managers_when_its_command_returns() {
+    let cluster = Cluster::standard()
+        .start(env!("CARGO_BIN_EXE_skep"))
+        .unwrap();
+    let [follower, worker] = [0, 3].map(|it| &cluster.hosts[it]);
+    build(worker, "base", 1);
+    run(Host::skep, worker, "create --name source base");
+    let context = cluster.dir().join("context");
+    std::fs::create_dir(&context).unwrap();
+    std::fs::write(context.join("Dockerfile"), "FROM base\nLABEL built=yes\n").unwrap();
+    let (context, files) = (context.display(), cluster.dir().display());
+    for line in [
+        format!("export -o {files}/root.tar source"),
+        "tag base loaded".to_owned(),
+        format!("save -o {files}/image.tar loaded"),
+        "rmi loaded".to_owned(),
+    ] {
+        run(Host::skep, worker, &line);
+    }
+    for (name, line) in [
+        ("tagged", "tag base tagged".to_owned()),
+        ("committed", "commit source committed".to_owned()),
+        ("imported", format!("import {files}/root.tar imported")),
+        ("loaded", format!("load -i {files}/image.tar")),
+        ("built", format!("build -q -t built {context}")),
+    ] {
+        delay_packets_to_managers(worker);
+        run(Host::skep, worker, &line);
+        let path = format!("/distribution/{name}/json");
+        let found = follower.api("GET", &path, None).unwrap();
+        assert_eq!(found.status, 200, "{line}: {}", found.text());
+    }
+}
+
+/// Drops the host's packets to the managers for 150 ms. TCP sends them again afterwards.
+fn delay_packets_to_managers(host: &Host) {
+    let script = "table ip fault; delete table ip fault; table ip fault { \
+        set ports { type inet_service; flags timeout; elements = { 2377 timeout 150ms }; }; \
+        chain out { type filter hook postrouting priority 0; tcp dport @ports drop; }; }";
+    host.run_client("nft", &[script]).ok();
+}
+
+#[test]
 fn a_registry_wins_however_slow_and_its_outage_stops_no_task() {
     let builder = Cluster::standard().daemon_flag("--insecure-registry=198.18.0.0/24");
     let cluster = builder.start(env!("CARGO_BIN_EXE_skep")).unwrap();

@@ -84,6 +84,7 @@ impl ClassicWork {
             let name = name.familiar();
             self.output.stream(format!("Successfully tagged {name}\n"));
         }
+        self.images().tell_others().await;
         let cache = self.builder.cache().clone();
         // The result does not wait for it.
         skep_async::spawn_blocking(move || cache.tidy());

@@ -50,6 +50,7 @@ impl Exporter<'_> {
             images.unmark(image.id())?;
         }
         images.tell_created(image.id());
+        images.tell_others().await;
         let mut pushed = None;
         if options.is_pushed {
             for name in &options.names {

@@ -63,7 +63,7 @@ impl Images {
     }
 
     /// Returns once the current local content is visible to other nodes. Called after a removal, so that
-    /// another node does not remove its copy too.
+    /// another node does not remove its copy too, and after setting a tag, so that a deployment at any manager finds it.
     pub async fn tell_others(&self) {
         if let Some(neighbours) = self.neighbours() {
             neighbours.told().await;

@@ -286,5 +286,6 @@ async fn commit(mut call: Call) -> Result<Response> {
         .engine
         .commit(query.get("container"), options)
         .await?;
+    call.api.images().tell_others().await;
     call::json(StatusCode::CREATED, &CommitResponse { id })
 }

@@ -200,6 +200,7 @@ async fn tag(call: &Call, name: &str) -> Result<Response> {
     } else {
         blocking(move || images.tag(&name, &target)).await??;
     }
+    call.api.images().tell_others().await;
     Ok(call::empty(StatusCode::CREATED))
 }
 

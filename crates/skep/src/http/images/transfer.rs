@@ -4,7 +4,7 @@ use std::io::Read;
 
 use serde_json::Map;
 use skep_api::Operation;
-use skep_image::{GcState, ImageError, ImportOptions, Progress, PullOptions};
+use skep_image::{GcState, ImageError, Images, ImportOptions, Progress, PullOptions};
 use skep_objects::ErrorKind;
 use skep_objects::reference::Reference;
 use tokio_util::io::SyncIoBridge;
@@ -36,13 +36,31 @@ pub async fn create(call: Call) -> Result<Response> {
         gc_state: call.query.flag("forTasks").then_some(GcState::Deployed),
     };
     let images = call.api.images().clone();
-    let work = |progress| async move {
+    let work = |images: Images, progress: Progress| async move {
         match is_whole {
             true => images.pull_all(&named, &options, &progress).await,
             false => images.pull(&reference, &options, &progress).await.map(drop),
         }
     };
-    Operation::spawn(work).respond().await
+    spawn_tagging(images, work).respond().await
+}
+
+/// Starts an operation that sets tags. It ends only when the swarm's managers know them.
+fn spawn_tagging<F>(
+    images: Images,
+    work: impl FnOnce(Images, Progress) -> F,
+) -> Operation<ImageError>
+where
+    F: Future<Output = std::result::Result<(), ImageError>> + Send + 'static,
+{
+    Operation::spawn(|progress| {
+        let work = work(images.clone(), progress);
+        async move {
+            work.await?;
+            images.tell_others().await;
+            Ok(())
+        }
+    })
 }
 
 /// `POST /images/{name}/push`. Without a tag every tag of the repository goes.
@@ -83,7 +101,7 @@ pub async fn load(call: Call) -> Result<Response> {
     let platforms = platforms(&call)?;
     let quiet = call.query.flag_or("quiet", true);
     let reader = SyncIoBridge::new(call.into_reader());
-    let work = |progress: Progress| async move {
+    let work = |images: Images, progress: Progress| async move {
         let load = move || {
             let layers = match quiet {
                 true => Progress::none(),
@@ -96,7 +114,7 @@ pub async fn load(call: Call) -> Result<Response> {
             .await
             .unwrap_or(Err(ImageError::Interrupted))
     };
-    Ok(Operation::spawn(work).respond_in_lines().await)
+    Ok(spawn_tagging(images, work).respond_in_lines().await)
 }
 
 /// An import: the body, or what a web server has, is a root file system.
@@ -120,7 +138,7 @@ async fn import(call: Call) -> Result<Response> {
     options.check()?;
     let images = call.api.images().clone();
     let body = call.into_reader();
-    let work = |progress: Progress| async move {
+    let work = |images: Images, progress: Progress| async move {
         // Dropped with the client: the thread below reads no further then.
         let over = CancellationToken::new();
         let _over = over.clone().drop_guard();
@@ -137,7 +155,7 @@ async fn import(call: Call) -> Result<Response> {
             .await
             .unwrap_or(Err(ImageError::Interrupted))
     };
-    Operation::spawn(work).respond().await
+    spawn_tagging(images, work).respond().await
 }
 
 /// `GET /images/get`: images as one archive.
