@@ -24,8 +24,6 @@ struct Members {
     ids: BTreeSet<String>,
     /// Endpoint ids.
     by_address: BTreeMap<IpAddr, String>,
-    /// Namespaces by endpoint id, of those that [have inherited service addresses](Sandbox::has_inherited_vips).
-    with_inherited_vips: BTreeMap<String, String>,
 }
 
 impl Containers {
@@ -47,13 +45,6 @@ impl Containers {
     /// The id of the endpoint with this address.
     pub fn endpoint_at(&self, network_id: &str, ip: IpAddr) -> Option<&String> {
         self.by_network.get(network_id)?.by_address.get(&ip)
-    }
-
-    pub fn sandboxes_with_inherited_vips(&self, network_id: &str) -> BTreeSet<String> {
-        let members = self.by_network.get(network_id).into_iter();
-        members
-            .flat_map(|it| it.with_inherited_vips.values().cloned())
-            .collect()
     }
 
     pub fn sandboxes_on(&self, network_id: &str) -> BTreeSet<String> {
@@ -85,15 +76,6 @@ impl Containers {
         members
             .by_address
             .extend(addresses.map(|it| (it.addr, id.clone())));
-        if self
-            .sandboxes
-            .get(&netns)
-            .is_some_and(|it| it.has_inherited_vips)
-        {
-            members
-                .with_inherited_vips
-                .insert(id.clone(), netns.clone());
-        }
         self.endpoints.insert(id.clone(), attached);
         let sandbox = self.sandbox(&netns)?;
         sandbox.endpoints.retain(|it| *it != id);
@@ -119,7 +101,6 @@ impl Containers {
             return;
         };
         members.ids.remove(endpoint_id);
-        members.with_inherited_vips.remove(endpoint_id);
         for address in &spec.addresses {
             // The next task with this address may be here already.
             if members

@@ -24,9 +24,6 @@ pub(crate) struct Sandbox {
     pub endpoints: Vec<String>,
     /// Service addresses of networks without a [`ServiceRouter`](crate::vip::ServiceRouter).
     pub vips: VipTables,
-    /// Whether an earlier daemon left service addresses in it. Their open connections depend on these rules, so the
-    /// container keeps rules for all its networks.
-    pub has_inherited_vips: bool,
     /// For tasks that are on the routing mesh.
     pub mesh: TaskRules,
     pub dns: Option<DnsServer>,
@@ -56,10 +53,9 @@ impl Sandbox {
         let up = route.set_up(LOOPBACK, true);
         up.map_err(NetError::netlink("set loopback up"))?;
         let failed = NetError::netlink("look for service addresses");
-        let has_inherited_vips = !is_fresh && VipTables::exist(&mut nft).map_err(failed)?;
+        let has_rules = !is_fresh && VipTables::exist(&mut nft).map_err(failed)?;
         Ok(Sandbox {
-            vips: VipTables::new(netns.clone(), Place::Container, !has_inherited_vips),
-            has_inherited_vips,
+            vips: VipTables::new(netns.clone(), Place::Container, !has_rules),
             netns,
             route,
             nft,

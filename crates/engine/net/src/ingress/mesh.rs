@@ -105,10 +105,6 @@ impl Ingress {
                 host.delete_connections(mesh.is_v4(), is_stale);
             }
         }
-        if let (None, Some(own)) = (services, self.spec.own_v4()) {
-            let removed = routing::remove_main_route(&mut host.route, &self.interface, own);
-            removed.map_err(NetError::netlink("remove the route to the ingress network"))?;
-        }
         Ok(())
     }
 

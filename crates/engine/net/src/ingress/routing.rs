@@ -16,8 +16,6 @@ use super::mesh_port::MeshPort;
 
 /// The user and group id of the reverse proxy. Distributions do not assign it to any other account.
 pub const PROXY_UID: u32 = 65_529;
-/// The user id of the reverse proxy of data format 1.
-const FORMER_PROXY_UID: u32 = 65_534;
 /// The address of the host's interface: the IPv4 dummy address of RFC 7600. Reverse path filtering is strict on an
 /// interface without any.
 const INTERFACE_ADDRESS: Ipv4Addr = Ipv4Addr::new(192, 0, 0, 8);
@@ -41,7 +39,7 @@ pub(super) fn ensure(
     mtu: u32,
 ) -> Result<(), NetlinkError> {
     let (table, dummy) = (table_of(instance), Cidr::host(INTERFACE_ADDRESS.into()));
-    let mut selectors = vec![
+    let selectors = [
         Selector::Mark {
             value: MARK,
             mask: MARK,
@@ -53,10 +51,6 @@ pub(super) fn ensure(
     for address in route.addresses()? {
         match address.cidr.addr {
             _ if address.index != index || address.cidr == dummy => {}
-            // An earlier release set it, and its reverse proxy may still have connections from it.
-            IpAddr::V4(former) if address.cidr == own => {
-                selectors.extend([Selector::Source(former), Selector::User(FORMER_PROXY_UID)]);
-            }
             IpAddr::V4(_) => route.delete_address(index, address.cidr)?,
             IpAddr::V6(_) => {}
         }
@@ -95,18 +89,6 @@ pub(super) fn add_subnets(
             ..Route::on_link(*subnet, link.index)
         })
     })
-}
-
-/// Removes the route that an earlier release had in the main table. Call it when packets get their marks.
-pub(super) fn remove_main_route(
-    route: &mut RouteSocket,
-    interface: &str,
-    own: Cidr,
-) -> Result<(), NetlinkError> {
-    match route.link(interface)? {
-        Some(link) => route.delete_route(&Route::on_link(own.network(), link.index)),
-        None => Ok(()),
-    }
 }
 
 /// Removes the policy rules. The route goes with the interface.

@@ -259,7 +259,7 @@ impl Inner {
         if self.state().swarm.leave() {
             results.extend([self.remove_ingress(), self.change(State::leave_overlays)]);
         }
-        results.push(self.change(|state| state.swarm.forget_tunnel(&mut state.host)));
+        results.push(self.change(|state| state.swarm.forget_tunnel()));
         NetError::collect(results)
     }
 

@@ -16,12 +16,12 @@ pub(super) fn sweep(
     pins: &Path,
     removed: &mut Vec<String>,
 ) -> Result<(), NetError> {
+    state.swarm.sweep_wireguard();
     NetError::collect([
         sweep_namespaces(state, pins),
         sweep_interfaces(state, removed),
         state.local.sweep_ports(&mut state.host),
         sweep_mesh(state),
-        state.swarm.sweep_wireguard(&mut state.host),
         state.swarm.sweep_ipsec(&mut state.host),
         state.swarm.sweep_filter(&mut state.host),
     ])

@@ -29,7 +29,7 @@ impl State {
         if changes_mtu && !uses_tunnel {
             results.push(self.apply_mtu());
         }
-        results.push(self.swarm.close_wireguard_if_unused(&mut self.host));
+        results.push(self.swarm.close_wireguard_if_unused());
         NetError::collect(results)
     }
 

@@ -78,12 +78,7 @@ impl SwarmNetworks {
             Err(_) => Ok(()),
         };
         let filtered = self.sync_filter(host);
-        NetError::collect([
-            closed,
-            self.close_wireguard_if_unused(host),
-            guarded,
-            filtered,
-        ])
+        NetError::collect([closed, self.close_wireguard_if_unused(), guarded, filtered])
     }
 
     /// Connects a container to a network.

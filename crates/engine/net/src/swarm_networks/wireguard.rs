@@ -102,38 +102,34 @@ impl SwarmNetworks {
         self.wireguard.as_mut().ok_or(NetError::NoSwarm)
     }
 
-    pub fn close_wireguard_if_unused(&mut self, host: &mut HostNamespace) -> Result<(), NetError> {
+    pub fn close_wireguard_if_unused(&mut self) -> Result<(), NetError> {
         if self.needs_tunnel() {
             return Ok(());
         }
         match self.wireguard.take() {
-            Some(wireguard) => {
-                wireguard.close(&self.tunnel_process)?;
-                wireguard::remove_old_rules(&host.instance, &mut host.nft)
-            }
+            Some(wireguard) => wireguard.close(&self.tunnel_process),
             None => Ok(()),
         }
     }
 
-    /// Removes what earlier runs left of a tunnel that is not needed.
-    pub fn sweep_wireguard(&self, host: &mut HostNamespace) -> Result<(), NetError> {
-        if self.needs_tunnel() {
-            return Ok(());
+    /// Stops the process that an earlier run left of a tunnel that is not needed.
+    pub fn sweep_wireguard(&self) {
+        if !self.needs_tunnel() {
+            self.tunnel_process.stop();
         }
-        self.tunnel_process.stop();
-        wireguard::sweep(host)
     }
 
     /// Forgets the plan, and removes the tunnel, also one that this daemon has not taken over.
-    pub fn forget_tunnel(&mut self, host: &mut HostNamespace) -> Result<(), NetError> {
+    pub fn forget_tunnel(&mut self) -> Result<(), NetError> {
         self.plan = None;
         let removed = skep_files::ignore_not_found(std::fs::remove_file(&self.plan_path));
+        let closed = self.close_wireguard_if_unused();
+        self.sweep_wireguard();
         NetError::collect([
             removed.map_err(|error| {
                 skep_files::FileError::on("remove", &self.plan_path)(error).into()
             }),
-            self.close_wireguard_if_unused(host),
-            self.sweep_wireguard(host),
+            closed,
             skep_netlink::Netns::unpin(&self.pins.join(TUNNEL_PIN)).map_err(NetError::from),
         ])
     }

@@ -19,7 +19,7 @@ impl TableSync<'_> {
         }
         let routed = self.swarm.sync_router(self.host, network_id, services);
         let sandboxes = match self.swarm.router_of(network_id) {
-            Some(_) => self.containers.sandboxes_with_inherited_vips(network_id),
+            Some(_) => BTreeSet::new(),
             None => self.containers.sandboxes_on(network_id),
         };
         let services = services.filter(|_| !sandboxes.is_empty());
@@ -39,12 +39,10 @@ impl TableSync<'_> {
         netns: &str,
         known: &mut BTreeMap<String, [Services; 2]>,
     ) -> Result<(), NetError> {
-        let sandbox = self.containers.sandboxes.get(netns);
-        let needs_all = sandbox.is_some_and(|it| it.has_inherited_vips);
         let networks = self.containers.networks_of(netns);
         let networks: BTreeSet<&str> = networks
             .filter(|id| self.swarm.has_service_addresses(id))
-            .filter(|id| needs_all || self.swarm.router_of(id).is_none())
+            .filter(|id| self.swarm.router_of(id).is_none())
             .collect();
         let mut wanted = [Services::new(), Services::new()];
         for id in &networks {

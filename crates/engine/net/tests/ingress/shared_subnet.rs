@@ -89,27 +89,3 @@ fn the_mesh_needs_no_default_route_with_any_reverse_path_filter() {
         }
     });
 }
-
-#[test]
-fn an_upgraded_node_loses_its_route_and_keeps_the_connections_of_its_proxy() {
-    on_host(|dir| {
-        let m = mesh(dir);
-        let host = &m.swarm.nodes[0].host;
-        host.run(|| shell("ip address add 10.0.0.2/24 dev ing-h1"));
-        let nobody = 65_534;
-        let before = connect_as(host, nobody, "10.0.0.12:80");
-        join_ingress(&m.swarm, 0);
-        assert_eq!(answer(before), "t1 10.0.0.2");
-        assert_eq!(
-            answer(connect_as(host, nobody, "10.0.0.12:80")),
-            "t1 10.0.0.2"
-        );
-        route_by_client(&m, &["10.0.0.50/32"]);
-        let _outside = Server::tcp(&m.client, "0.0.0.0:80", "outside");
-        assert_eq!(ask(host, "10.0.0.50:80"), "outside 192.0.2.1");
-        assert_eq!(
-            some(4, || ask(&m.client, "192.0.2.1:8080")),
-            from("192.0.2.50")
-        );
-    });
-}

@@ -140,60 +140,6 @@ fn a_connection_ends_with_its_backend_also_after_a_restart() {
 }
 
 #[test]
-fn a_container_with_rules_of_an_earlier_release_keeps_its_connections() {
-    on_host(|dir| {
-        let (mut swarm, server, c) = remote_backend(dir);
-        c.run(|| {
-            shell("nft add table ip skep");
-            shell("nft add chain ip skep output { type nat hook output priority -100 ; }");
-            shell("nft add rule ip skep output ip daddr 10.0.1.2 dnat to 10.0.1.4");
-        });
-        let mut open = connect(&c, 0, "10.0.1.2:80", &server);
-        restart(&mut swarm, dir);
-        exchange(&mut open);
-        let a = Namespace::at(&swarm.nodes[0].net.netns_path("a"));
-        let _a = Server::tcp(&a, "0.0.0.0:80", "a");
-        for (task, in_rotation) in [("a", true), ("b", false)] {
-            swarm.set_rotation("n1", task, in_rotation);
-            swarm.tell_task("n1", task);
-        }
-        assert_eq!(ask(&c, "10.0.1.2:80"), "a 10.0.1.5");
-        exchange(&mut open);
-        assert!(has_rules(&c) && !has_rules(&a));
-    });
-}
-
-#[test]
-fn a_restart_keeps_a_container_s_own_rules_for_networks_that_are_not_attached_yet() {
-    on_host(|dir| {
-        let (mut swarm, [_, _, c]) = web(dir);
-        let spec = overlay("n2", "10.0.2.0/24", 4098);
-        let second: (&str, &[&str]) = ("n2", &["10.0.2.5/24"]);
-        let on_both = [("n1", &["10.0.1.5/24"][..]), second];
-        swarm.ensure(&spec);
-        swarm.service("n2", "db", &["10.0.2.2"]);
-        swarm.container(0, "c", &[second]);
-        swarm.apply();
-        c.run(|| shell("nft add table ip skep"));
-        let has_both = || {
-            let rules = c.run(|| shell("nft list table ip skep"));
-            rules.contains("10.0.1.2") && rules.contains("10.0.2.2")
-        };
-        for is_written in [false, true] {
-            swarm.restart(0, dir);
-            swarm.ensure(&overlay("n1", "10.0.1.0/24", 4097));
-            swarm.ensure(&spec);
-            for network in on_both {
-                swarm.container(0, "c", &[network]);
-                assert_eq!(has_both(), is_written);
-            }
-            swarm.apply();
-            assert!(has_both());
-        }
-    });
-}
-
-#[test]
 fn an_address_passes_between_a_task_and_a_service_at_once() {
     on_host(|dir| {
         let (mut swarm, [a, b, c]) = web(dir);

@@ -28,7 +28,6 @@ impl Networking {
 
     /// Restores the network state of a container that kept running while the daemon restarted.
     pub(in crate::container) async fn adopt(&self, container: &Container) -> Result<()> {
-        self.complete_endpoints(container).await?;
         let (record, state) = (container.record(), container.state());
         let member = record.member(&state.netns);
         if state.netns.is_empty() {
@@ -89,25 +88,6 @@ impl Networking {
             false => Ok(()),
         };
         adopted.and(published).and(linked)
-    }
-
-    /// Gives a running container its endpoint on `host` or `none`, which earlier releases did not make.
-    async fn complete_endpoints(&self, container: &Container) -> Result<()> {
-        let (record, state) = (container.record(), container.state());
-        let missing = ["host", "none"].into_iter().find_map(|name| {
-            let wanted = record.endpoints.get(name)?;
-            (!state.endpoints.contains_key(name)).then_some((name, wanted))
-        });
-        let Some((name, wanted)) = missing else {
-            return Ok(());
-        };
-        let member = record.member(&state.netns);
-        let network = self.network_of(name, wanted)?;
-        let lease = self.networks.lease(network, &member, wanted).await?;
-        let joined = self.networks.join(lease, &member, [false; 2]).await?;
-        container.change_state(|state| {
-            state.endpoints.insert(name.to_owned(), joined.settings);
-        })
     }
 
     /// Restores the endpoints of running containers on a swarm network that has become known.

@@ -14,14 +14,11 @@ use crate::container::Container;
 use crate::container::networking::{GATEWAY_ENDPOINT, Networking};
 use crate::error::{EngineError, Result};
 use crate::network::{AttachRequest, NetworkRecord, names_of};
-use crate::record::{Record, RunState};
+use crate::record::Record;
 
 /// How long the end of a container waits until the managers are informed. The agent informs them in any
 /// case.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// Labels in which earlier releases kept an attachment: `<label><network id>=<attachment>/<holder>`.
-const LABEL: &str = "io.skep.attachment.";
 
 /// Ids of attachments by network name.
 pub(in crate::container) type AttachmentIds = BTreeMap<String, String>;
@@ -172,11 +169,6 @@ impl Networking {
 
     /// Marks the attachments of a running container as in use, after a restart of the daemon.
     pub(in crate::container) fn hold_attachments(&self, container: &Container) {
-        let (record, state) = (container.record(), container.state());
-        let old = attachments_in_labels(&record, &state);
-        if state.attachments.is_empty() && !old.is_empty() {
-            container.note_state(|state| state.attachments = old);
-        }
         for attachment in container.state().attachments.values() {
             self.networks.attachments().hold(attachment);
         }
@@ -263,18 +255,6 @@ fn with_addresses(wanted: &EndpointSettings, network: &str, given: &[String]) ->
     wanted
 }
 
-fn attachments_in_labels(record: &Record, state: &RunState) -> AttachmentIds {
-    let labels = record.config.labels.iter().flatten();
-    let held = labels.filter_map(|(label, value)| {
-        let network = label.strip_prefix(LABEL)?;
-        let (attachment, _) = value.split_once('/')?;
-        let mut endpoints = state.endpoints.iter();
-        let (name, _) = endpoints.find(|(_, settings)| settings.network_id == network)?;
-        Some((name.clone(), attachment.to_owned()))
-    });
-    held.collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -290,24 +270,5 @@ mod tests {
         // A network whose driver works on a single host gets its addresses from this host.
         let local = with_addresses(&EndpointSettings::default(), "n1", &[]);
         assert_eq!(local.ipam_config, None);
-    }
-
-    #[test]
-    fn attachments_of_earlier_releases_are_found_in_labels() {
-        let mut record = Record::default();
-        let labels = record.config.labels.get_or_insert_default();
-        labels.insert(format!("{LABEL}n1"), "task1/holder".to_owned());
-        let mut state = RunState::default();
-        assert!(
-            attachments_in_labels(&record, &state).is_empty(),
-            "it has ended"
-        );
-        let settings = EndpointSettings {
-            network_id: "n1".to_owned(),
-            ..EndpointSettings::default()
-        };
-        state.endpoints.insert("web".to_owned(), settings);
-        let expect = AttachmentIds::from([("web".to_owned(), "task1".to_owned())]);
-        assert_eq!(attachments_in_labels(&record, &state), expect);
     }
 }

@@ -51,8 +51,5 @@ pub(super) fn configure(
         route.add_address(index, *address)?;
         route.set_route(&route_to(address.network()))?;
     }
-    // The device of an earlier release has a narrower route, which would win.
-    let former = Cidr::new(network().addr, 32);
-    route.delete_route(&Route::on_link(former, index))?;
     route.set_route(&route_to(network()))
 }

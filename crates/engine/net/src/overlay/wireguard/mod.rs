@@ -19,7 +19,6 @@ mod setup;
 use std::net::{Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 
-use skep_netlink::nft::{Family, NftSocket, Table, Transaction};
 use skep_netlink::route::RouteSocket;
 use skep_netlink::{Netns, sysctl};
 use skep_objects::encryption::VXLAN_OVERHEAD;
@@ -102,17 +101,6 @@ pub(crate) fn tunnel(swarm: &SwarmSpec, underlay: u32) -> Tunnel {
     }
 }
 
-/// Removes the rules by which earlier versions kept encrypted networks out of the host's other
-/// interfaces, once no encrypted network is in the kernel any more.
-pub(crate) fn remove_old_rules(instance: &str, nft: &mut NftSocket) -> Result<(), NetError> {
-    let mut tx = Transaction::new();
-    for family in [Family::Ip, Family::Ip6] {
-        tx.remove_table(&Table::new(family, format!("skep-{instance}-wg")));
-    }
-    nft.commit(tx)
-        .map_err(NetError::netlink("remove old rules of encrypted networks"))
-}
-
 impl WireGuard {
     /// Makes the tunnel device or takes it over, in a namespace that is pinned to this file.
     pub fn open(
@@ -123,8 +111,6 @@ impl WireGuard {
         pin: PathBuf,
     ) -> Result<WireGuard, NetError> {
         let interface = interface_of(&host.instance);
-        // Earlier versions had the tunnel in the host's namespace.
-        remove_device(&interface, &mut host.route)?;
         let sockets = || RouteSocket::open().map_err(NetError::netlink("open rtnetlink socket"));
         let (netns, mut route) = match Netns::recover(&pin)? {
             Some(netns) => {
@@ -224,15 +210,6 @@ impl WireGuard {
 fn remove_device(interface: &str, route: &mut RouteSocket) -> Result<(), NetError> {
     let failed = NetError::netlink(format!("remove tunnel device {interface}"));
     route.delete_link(interface).map_err(failed)
-}
-
-/// Removes what earlier runs and versions left in the host's namespace.
-pub(crate) fn sweep(host: &mut HostNamespace) -> Result<(), NetError> {
-    let interface = interface_of(&host.instance);
-    NetError::collect([
-        remove_device(&interface, &mut host.route),
-        remove_old_rules(&host.instance, &mut host.nft),
-    ])
 }
 
 fn interface_of(instance: &str) -> String {
