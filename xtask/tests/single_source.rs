@@ -35,6 +35,9 @@ const NOT_LABELS: &[&str] = &[
     // A field of build cache manifests, and the domain of the fallback certificate.
     "skep.cache.v1",
     "skep.invalid",
+    // gRPC services.
+    "skep.v1.Endpoints",
+    "skep.v1.Tunnels",
 ];
 
 /// The record API, the store below it, and SwarmKit's own RPCs for resources.

@@ -16,7 +16,7 @@ pub struct Hello {
     pub session_id: String,
     /// The port that other nodes send replicas to.
     pub addr: SocketAddr,
-    /// The node answers [`Assignments::is_restored`]. Earlier releases do not.
+    /// Always set. Without it, a leader of 0.3.0 would not wait for the answer to [`Assignments::is_restored`].
     #[serde(default)]
     pub sends_inventory: bool,
 }

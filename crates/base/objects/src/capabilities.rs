@@ -1,142 +1,131 @@
-//! What a node supports. Nodes publish a list in an engine label, and only this module knows the releases without one.
+//! Which program a node runs, and what that supports. skep nodes publish a list of capabilities in an engine label.
 
 use std::collections::BTreeMap;
 
 use crate::{
-    ADDED_SUBNETS_LABEL, CAPABILITIES_LABEL, DATA_PATH_LABEL, OPERATIONS_LABEL, api, swarmkit,
+    CAPABILITIES_LABEL, DATA_FORMAT_LABEL, DATA_PATH_LABEL, OPERATIONS_LABEL, api, data_format,
+    swarmkit,
 };
 
-/// A feature that dockerd or an earlier release lacks.
+/// Why a node with a program that is too old is refused.
+pub const OUTDATED: &str = "it runs a skep older than 0.3.0: upgrade it to 0.3.0 first";
+
+/// What every supported release has. Managers and clients of 0.3.0 look for each of these names.
+const COMMON: &str = "added-subnets,automation,bound-ports,compose,encryption,local-data,monitoring,operations,\
+    pending-lookups,recovery,releases,route-protections,schedule-limits,stacks,upgrade";
+/// One of them, which no release before 0.3.0 has.
+const SINCE_0_3_0: &str = "encryption";
+/// The volume option `sync`. It needs FUSE.
+const SYNC_VOLUMES: &str = "sync-volumes";
+
+/// The program that a node runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Capability {
-    /// Subnets that are added to a full overlay network.
-    AddedSubnets,
-    /// Stacks that follow Git or images, previews, and keys for one stack.
-    Automation,
-    /// Ports on one address of the node.
-    BoundPorts,
-    /// Project files and one-shot services.
-    Compose,
-    /// The tunnel of an encrypted swarm.
-    Encryption,
-    /// Reports and moves of local volumes.
-    LocalData,
-    /// Kept logs, thresholds, canaries and maintenance pages.
-    Monitoring,
-    /// Secret variables, one-off tasks, hooks and schedules.
-    Operations,
-    /// Updates that wait on the leader for a slow registry.
-    PendingLookups,
-    /// Dumps, the replacement of lost nodes, and rollbacks with data.
-    Recovery,
-    /// Releases of stacks.
-    Releases,
-    /// The `skep.http.*` labels that restrict access to a route.
-    RouteProtections,
-    /// Time limits and pauses of schedules.
-    ScheduleLimits,
-    /// Records of stacks, staged secrets, copied files and joined services.
-    Stacks,
-    /// The volume option `sync`. It needs FUSE.
-    SyncVolumes,
-    /// The routes below `/system/upgrade`.
-    Upgrade,
+enum Program {
+    Dockerd,
+    /// skep before 0.3.0.
+    Outdated,
+    Skep,
 }
 
-const NAMES: [(Capability, &str); 16] = [
-    (Capability::AddedSubnets, "added-subnets"),
-    (Capability::Automation, "automation"),
-    (Capability::BoundPorts, "bound-ports"),
-    (Capability::Compose, "compose"),
-    (Capability::Encryption, "encryption"),
-    (Capability::LocalData, "local-data"),
-    (Capability::Monitoring, "monitoring"),
-    (Capability::Operations, "operations"),
-    (Capability::PendingLookups, "pending-lookups"),
-    (Capability::Recovery, "recovery"),
-    (Capability::Releases, "releases"),
-    (Capability::RouteProtections, "route-protections"),
-    (Capability::ScheduleLimits, "schedule-limits"),
-    (Capability::Stacks, "stacks"),
-    (Capability::SyncVolumes, "sync-volumes"),
-    (Capability::Upgrade, "upgrade"),
-];
+impl Program {
+    fn of(labels: &BTreeMap<String, String>) -> Self {
+        if lists(labels, SINCE_0_3_0) {
+            Self::Skep
+        } else if labels.contains_key(CAPABILITIES_LABEL) || labels.contains_key(DATA_PATH_LABEL) {
+            Self::Outdated
+        } else {
+            Self::Dockerd
+        }
+    }
+}
 
-/// The engine labels of this release. Managers and clients of 0f2f22c3 read the last two.
+fn lists(labels: &BTreeMap<String, String>, capability: &str) -> bool {
+    let list = labels.get(CAPABILITIES_LABEL);
+    list.is_some_and(|list| list.split(',').any(|name| name == capability))
+}
+
+/// The engine labels of this release.
 pub fn own_labels(has_fuse: bool) -> [(String, String); 3] {
-    let own = NAMES
-        .iter()
-        .filter(|it| has_fuse || it.0 != Capability::SyncVolumes);
-    let list = Vec::from_iter(own.map(|it| it.1)).join(",");
+    let mut list = COMMON.to_owned();
+    if has_fuse {
+        list = format!("{list},{SYNC_VOLUMES}");
+    }
     [
-        (CAPABILITIES_LABEL, &*list),
-        (ADDED_SUBNETS_LABEL, "true"),
-        (OPERATIONS_LABEL, "true"),
+        (CAPABILITIES_LABEL, list),
+        (DATA_FORMAT_LABEL, data_format::NEWEST.to_string()),
+        (OPERATIONS_LABEL, "true".to_owned()),
     ]
-    .map(|(name, value)| (name.to_owned(), value.to_owned()))
+    .map(|(name, value)| (name.to_owned(), value))
 }
 
-/// A placement constraint for [`Capability::Operations`]. Constraints cannot search a list.
+/// A placement constraint that excludes dockerd nodes. Constraints cannot search a list.
 pub fn operations_constraint() -> String {
     format!("engine.labels.{OPERATIONS_LABEL}==true")
 }
 
-impl Capability {
-    fn is_in(self, labels: &BTreeMap<String, String>, engine_version: &str) -> bool {
-        if let Some(list) = labels.get(CAPABILITIES_LABEL) {
-            return list.split(',').any(|name| NAMES.contains(&(self, name)));
-        }
-        let major = || engine_version.split('.').next()?.parse::<u32>().ok();
-        match self {
-            Self::AddedSubnets => labels.contains_key(ADDED_SUBNETS_LABEL),
-            Self::Operations | Self::Upgrade => labels.contains_key(OPERATIONS_LABEL),
-            // 0f2f22c3 was the first to report this version of Docker.
-            Self::RouteProtections => labels.contains_key(DATA_PATH_LABEL) && major() >= Some(29),
-            Self::Automation
-            | Self::BoundPorts
-            | Self::Compose
-            | Self::Encryption
-            | Self::LocalData
-            | Self::Monitoring
-            | Self::PendingLookups
-            | Self::Recovery
-            | Self::Releases
-            | Self::ScheduleLimits
-            | Self::Stacks
-            | Self::SyncVolumes => false,
-        }
-    }
-}
-
-impl swarmkit::Node {
-    pub fn supports(&self, capability: Capability) -> bool {
-        self.support(capability) == Some(true)
-    }
-
-    /// A node that has just joined has no description, and neither supports nor lacks anything.
-    pub fn lacks(&self, capability: Capability) -> bool {
-        self.support(capability) == Some(false)
-    }
-
-    fn support(&self, capability: Capability) -> Option<bool> {
-        let engine = self.description.as_ref()?.engine.as_ref()?;
-        Some(capability.is_in(&engine.labels, &engine.engine_version))
-    }
+/// The refusal of a feature because a node runs dockerd. `node` is a phrase such as "the manager a".
+#[must_use]
+pub fn unsupported_by_dockerd(node: &str, feature: &str) -> String {
+    format!("{node} runs dockerd, which does not support {feature}")
 }
 
 impl swarmkit::NodeDescription {
-    pub fn supports(&self, capability: Capability) -> bool {
-        let engine = self.engine.as_ref();
-        engine.is_some_and(|engine| capability.is_in(&engine.labels, &engine.engine_version))
+    /// Whether the node runs dockerd, which has none of skep's own features.
+    pub fn runs_dockerd(&self) -> bool {
+        self.program() == Some(Program::Dockerd)
+    }
+
+    /// Whether the node runs a skep that managers refuse.
+    pub fn is_outdated(&self) -> bool {
+        self.program() == Some(Program::Outdated)
+    }
+
+    fn program(&self) -> Option<Program> {
+        Some(Program::of(&self.engine.as_ref()?.labels))
+    }
+}
+
+/// A node that has just joined has no description, and runs neither dockerd nor skep.
+impl swarmkit::Node {
+    pub fn runs_dockerd(&self) -> bool {
+        self.program() == Some(Program::Dockerd)
+    }
+
+    /// Also true for an outdated one: the store of an old backup describes nodes as they were then.
+    pub fn runs_skep(&self) -> bool {
+        matches!(self.program(), Some(Program::Skep | Program::Outdated))
+    }
+
+    pub fn is_outdated(&self) -> bool {
+        self.program() == Some(Program::Outdated)
+    }
+
+    pub fn lacks_sync_volumes(&self) -> bool {
+        self.engine_labels()
+            .is_some_and(|labels| !lists(labels, SYNC_VOLUMES))
+    }
+
+    pub(crate) fn engine_labels(&self) -> Option<&BTreeMap<String, String>> {
+        Some(&self.description.as_ref()?.engine.as_ref()?.labels)
+    }
+
+    fn program(&self) -> Option<Program> {
+        self.engine_labels().map(Program::of)
     }
 }
 
 impl api::node::Node {
-    /// False for a node that has just joined, and has no description.
-    pub fn lacks(&self, capability: Capability) -> bool {
-        let engine = &self.description.engine;
-        !self.description.hostname.is_empty()
-            && !capability.is_in(&engine.labels, &engine.engine_version)
+    pub fn runs_dockerd(&self) -> bool {
+        self.program() == Some(Program::Dockerd)
+    }
+
+    pub fn is_outdated(&self) -> bool {
+        self.program() == Some(Program::Outdated)
+    }
+
+    fn program(&self) -> Option<Program> {
+        let is_described = !self.description.hostname.is_empty();
+        is_described.then(|| Program::of(&self.description.engine.labels))
     }
 }
 
@@ -144,35 +133,23 @@ impl api::node::Node {
 mod tests {
     use super::*;
 
-    fn supported(labels: BTreeMap<String, String>, version: &str) -> String {
-        let found = NAMES.iter().filter(|it| it.0.is_in(&labels, version));
-        Vec::from_iter(found.map(|it| it.1)).join(",")
+    #[test]
+    fn the_labels_tell_the_program() {
+        let of = |label: &str, value: &str| Program::of(&[(label.into(), value.into())].into());
+        assert_eq!(of("zone", "a"), Program::Dockerd);
+        assert_eq!(of(DATA_PATH_LABEL, "192.0.2.1"), Program::Outdated);
+        assert_eq!(of(CAPABILITIES_LABEL, "compose,upgrade"), Program::Outdated);
+        assert_eq!(of(CAPABILITIES_LABEL, "newer,encryption"), Program::Skep);
     }
 
     #[test]
-    fn the_list_decides_and_unknown_names_are_ignored() {
-        let mut labels = BTreeMap::from(own_labels(true));
-        assert_eq!(supported(labels.clone(), ""), labels[CAPABILITIES_LABEL]);
-        labels.insert(CAPABILITIES_LABEL.into(), "newer,upgrade".into());
-        assert_eq!(supported(labels, "29.0"), "upgrade");
-    }
-
-    #[test]
-    fn releases_without_a_list_are_recognised() {
-        let with = |names: &[&str]| {
-            names
-                .iter()
-                .map(|it| (it.to_string(), "true".into()))
-                .collect()
-        };
-        assert_eq!(supported(with(&[]), "29.1.0"), "");
-        assert_eq!(supported(with(&[DATA_PATH_LABEL]), "28.2.2"), "");
-        assert_eq!(
-            supported(
-                with(&[DATA_PATH_LABEL, ADDED_SUBNETS_LABEL, OPERATIONS_LABEL]),
-                "29.1.0"
-            ),
-            "added-subnets,operations,route-protections,upgrade"
-        );
+    fn only_synchronous_volumes_depend_on_the_host() {
+        for has_fuse in [false, true] {
+            let labels = BTreeMap::from(own_labels(has_fuse));
+            assert_eq!(Program::of(&labels), Program::Skep);
+            assert_eq!(lists(&labels, SYNC_VOLUMES), has_fuse);
+            let names = labels[CAPABILITIES_LABEL].split(',');
+            assert_eq!(names.count(), 15 + usize::from(has_fuse));
+        }
     }
 }

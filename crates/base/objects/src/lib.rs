@@ -37,6 +37,7 @@ pub mod capabilities;
 mod commit;
 pub mod convert;
 pub mod copied_files;
+pub mod data_format;
 pub mod encoding;
 pub mod encryption;
 pub mod error_kind;

@@ -176,22 +176,10 @@ pub fn mark_restored(spec: &mut ServiceSpec, undone: &ServiceSpec) {
 /// What the task's node has reported.
 #[must_use]
 pub fn state(task: &Task) -> ProjectFilesState {
-    let Some(status) = &task.status else {
-        return ProjectFilesState::AsDeployed;
-    };
-    match &status.runtime_status {
-        Some(RuntimeStatus::Container(container)) if container.project_files != 0 => {
-            container.project_files()
-        }
-        // Nodes of 0.2.0 have only these sentences.
-        _ if !status.err.contains(NOT_COPIED) => ProjectFilesState::AsDeployed,
-        _ if status
-            .err
-            .contains("a container has changed it since the rollback") =>
-        {
-            ProjectFilesState::Conflict
-        }
-        _ => ProjectFilesState::Kept,
+    let status = task.status.as_ref();
+    match status.and_then(|status| status.runtime_status.as_ref()) {
+        Some(RuntimeStatus::Container(container)) => container.project_files(),
+        _ => ProjectFilesState::AsDeployed,
     }
 }
 

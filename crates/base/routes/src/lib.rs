@@ -37,9 +37,7 @@ use builder::Builder;
 pub use addresses::Address;
 pub use auth_services::Peer;
 pub use containers::{RoutedContainer, read_containers};
-pub use options::{
-    MIDDLEWARES as PROTECTION_LABELS, check_options, secret_names, secrets_of_labels,
-};
+pub use options::{check_options, secret_names, secrets_of_labels};
 pub use owners::claims_of;
 pub use settings::Settings;
 

@@ -23,7 +23,7 @@ type Labels = BTreeMap<String, String>;
 pub(crate) type OptionError = (&'static str, String);
 
 /// In the order in which their middlewares run: a client that is refused costs no password check.
-pub const MIDDLEWARES: [&str; 6] = [ALLOW, RATE_LIMIT, CLIENT_CA, AUTH, FORWARD_AUTH, MAX_BODY];
+const MIDDLEWARES: [&str; 6] = [ALLOW, RATE_LIMIT, CLIENT_CA, AUTH, FORWARD_AUTH, MAX_BODY];
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum PlainHttp {

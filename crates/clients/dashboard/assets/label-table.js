@@ -119,7 +119,8 @@ export const ONE_OFF_LABEL = "skep.one-off";
 export const ONE_OFF_ATTACHED_LABEL = "skep.one-off.attached";
 export const UPGRADE_NODE_LABEL = "skep.upgrade.node";
 export const UPGRADE_PROGRESS_LABEL = "skep.upgrade.progress";
-export const UPGRADE_FAILURE_LABEL = "skep.upgrade.failure";
+export const UPGRADE_PENDING_LABEL = "skep.upgrade.pending";
+export const DATA_FORMAT_LABEL = "skep.data-format";
 export const OPERATIONS_LABEL = "skep.operations";
 export const CAPABILITIES_LABEL = "skep.capabilities";
 export const COPIES_OBSTACLE_LABEL = "skep.copies.obstacle";
@@ -127,7 +128,6 @@ export const DATA_PATH_ADDR_LABEL = "skep.data-path-addr";
 export const SOURCE_ADDRS_LABEL = "skep.source-addrs";
 export const WIREGUARD_KEY_LABEL = "skep.wireguard-key";
 export const SUBNETS_LABEL = "skep.subnets";
-export const ADDED_SUBNETS_LABEL = "skep.added-subnets";
 
 /** The swarm's settings for the reverse proxy. */
 export const PROXY_SETTINGS = [

@@ -110,13 +110,7 @@ function watchTasks() {
       if (isFirst && status >= 400 && status !== 401) done(pollTasks());
       else connectionLost(new Refusal(why || "The connection to the engine was lost.", status));
     });
-    // Older managers do not report problems.
-    const late = setTimeout(() => {
-      if (swarm.hasTaskStream || isFirst) return;
-      end();
-      pollTasks().catch(connectionLost);
-    }, 5000);
-    subscriptions.push(end, () => clearTimeout(late));
+    subscriptions.push(end);
   });
 }
 

@@ -75,6 +75,8 @@ pub enum StartError {
     Adopt(#[from] skep_adopt::error::AdoptError),
     #[error("failed to open the build cache: {0}")]
     Build(#[from] skep_build::BuildError),
+    #[error("this node cannot be upgraded: {0}")]
+    Upgrade(String),
     #[error("{0}: {1}")]
     System(&'static str, std::io::Error),
 }
@@ -171,6 +173,7 @@ fn validate(flags: &FlagValues, config: &Config) -> Result<(), StartError> {
         if rustix::process::geteuid().is_root() {
             Config::load_with_inherited(flags, &config.engine.data_root)?;
         }
+        skep_upgrade::check_staged(&config.engine.data_root).map_err(StartError::Upgrade)?;
         println!("configuration OK");
         return Ok(());
     };
@@ -221,6 +224,7 @@ async fn daemon(
         extras: config.service_extras.clone(),
         engine: local_engine.clone(),
         features: features::in_swarm(&setup, &config),
+        is_upgrade_pending: skep_upgrade::is_upgrade_pending,
         migration_check: |root| Box::pin(skep_adopt::check::open_differences(root)),
     };
     let swarm = log_phase("swarm node", assembly.open(&engine)).await;

@@ -93,7 +93,7 @@ fn a_dockerd_can_be_managed_too() {
     terminal(&browser, host);
     logs::scroll_with_docker(&browser, &site);
     // A dockerd has no route for the dashboard's configs, so users are stored through `/configs`.
-    team::add_user(host, "ann", "looks");
+    team::add_user(host, "ann", "viewer");
     assert!(host.skep(&["dashboard", "user", "ls"]).ok().contains("ann"));
     host.skep(&["dashboard", "user", "rm", "ann"]).ok();
 }

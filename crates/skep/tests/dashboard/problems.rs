@@ -236,7 +236,7 @@ pub fn a_late_answer(browser: &Browser, manager: &Host) {
 
 /// The page of a team says which manager does not answer, and leads to the others.
 pub fn a_manager_that_stops(browser: &Browser, manager: &Host, worker: &Host) {
-    add_user(manager, "eve", "administers");
+    add_user(manager, "eve", "admin");
     manager.docker(&["node", "promote", &worker.name]).ok();
     eventually("there is a second manager", || {
         let path = format!("/nodes/{}", worker.name);

@@ -55,9 +55,8 @@ fn asked(browser: &Browser, path: &str, body: &Value) -> (Value, String) {
 /// The page of a team, by HTTPS: it is served once a user exists, and enforces the roles.
 pub fn a_team(browser: &Browser, site: &Site) {
     let manager = &site.cluster.hosts[0];
-    // One role by its current name, and one by the name of earlier releases.
     add_user(manager, "ann", "viewer");
-    add_user(manager, "bob", "operates");
+    add_user(manager, "bob", "operator");
     let users = manager.skep(&["dashboard", "user", "ls"]).ok();
     assert!(
         users.contains("viewer") && users.contains("operator"),
@@ -88,7 +87,7 @@ pub fn a_team(browser: &Browser, site: &Site) {
     as_an_operator(browser);
     browser.click("bob · Log out");
     browser.see("Password");
-    add_user(manager, "carl", "administers");
+    add_user(manager, "carl", "admin");
     log_in(browser, "carl", PASSWORD);
     browser.see("carl · Log out");
     registries(browser, site);

@@ -99,8 +99,8 @@ fn what_is_pushed_to_a_node_is_for_the_swarm_and_its_users() {
     let [manager, worker] = &cluster.hosts[..] else {
         panic!("two hosts");
     };
-    add_user(manager, "ann", "operates");
-    add_user(manager, "bob", "looks");
+    add_user(manager, "ann", "operator");
+    add_user(manager, "bob", "viewer");
     let registry = format!("{}:5000", manager.address);
     let shop = format!("{registry}/shop:1");
     manager.docker(&["tag", "shop", &shop]).ok();
@@ -208,7 +208,7 @@ fn all_registry_endpoints_serve_what_was_pushed_last_to_any() {
         .start(env!("CARGO_BIN_EXE_skep"))
         .unwrap();
     let hosts = &cluster.hosts;
-    add_user(&hosts[0], "ann", "operates");
+    add_user(&hosts[0], "ann", "operator");
     let endpoints = [0, 1].map(|host| format!("{}:5000", hosts[host].address));
     let archive = images::busybox().unwrap();
     let import = ["import", "-", "base"];

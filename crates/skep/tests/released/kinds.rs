@@ -15,6 +15,7 @@ const NEWEST_RELEASE: &str = "e76a3f7f";
 /// The kinds that were added since. The next release has to record them.
 const UNRELEASED: &[&str] = &[
     "skep.canary",
+    "skep.data-format",
     "skep.encryption",
     "skep.git-stack",
     "skep.image-candidate",

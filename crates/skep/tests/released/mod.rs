@@ -2,7 +2,7 @@
 //! has a data root that the release filled, its answers about all that is in there, and the list.
 
 pub mod features;
-mod kinds;
+pub mod kinds;
 mod offers;
 mod projects;
 pub mod record;

@@ -79,7 +79,7 @@ impl DockerdSources {
 fn with_source(node: &NodeEndpoint, paths: Option<&DataPaths>) -> NodeEndpoint {
     let mut node = node.clone();
     let mut addresses = node.addresses.iter();
-    // An empty list is from a manager of an earlier release, and has to stay empty.
+    // An empty list means that the sources are unknown, and has to stay empty.
     if let Some(source) = addresses.find_map(|address| paths?.get(address))
         && !node.source_addrs.is_empty()
         && !node.source_addrs.contains(source)

@@ -122,21 +122,14 @@ impl RunningServices {
         }
     }
 
-    /// Runs until it is dropped with the session. `local` leads to this node's manager, if the session is with another.
-    pub async fn run_session(
-        &self,
-        session: ManagerSession,
-        local: Option<Channel>,
-    ) -> std::convert::Infallible {
-        let local = local.map(|channel| ManagerSession {
-            channel,
-            ..session.clone()
-        });
-        let (session, local, never) = (&session, local.as_ref(), &CancellationToken::new());
+    /// Runs until it is dropped with the session.
+    pub async fn run_session(&self, session: ManagerSession) -> std::convert::Infallible {
+        let session = &session;
+        let never = &CancellationToken::new();
         let mut all = Vec::new();
         for (service, status) in self.0.iter() {
             all.push(supervise(status, never, move || {
-                run_once(service, status, session, local)
+                run_once(service, status, session)
             }));
         }
         join_all(all).await;
@@ -148,13 +141,8 @@ async fn run_once(
     service: &Arc<dyn NodeService>,
     status: &StatusHandle,
     session: &ManagerSession,
-    local: Option<&ManagerSession>,
 ) -> Result<(), ServiceError> {
-    let mut ended = Arc::clone(service).run_session(session).await;
-    // A follower of release be4ad317 does not forward all calls to the leader, and leaves them unanswered.
-    if let (Code::DeadlineExceeded, Some(local)) = (ended.code(), local) {
-        ended = Arc::clone(service).run_session(local).await;
-    }
+    let ended = Arc::clone(service).run_session(session).await;
     if ended.code() == Code::Unimplemented {
         debug!(
             part = status.status().name,
@@ -163,36 +151,4 @@ async fn run_once(
         return Ok(());
     }
     Err(ended.message().into())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Ends with this code, and names the session.
-    struct Failing(Code);
-
-    #[async_trait]
-    impl NodeService for Failing {
-        async fn run_session(self: Arc<Self>, session: &ManagerSession) -> Status {
-            Status::new(self.0, &session.id)
-        }
-    }
-
-    #[tokio::test]
-    async fn a_service_that_gets_no_answer_tries_the_local_manager() {
-        let [remote, local] = ["remote", "local"].map(|id| ManagerSession {
-            channel: Channel::from_static("http://manager.invalid").connect_lazy(),
-            id: id.to_owned(),
-        });
-        let status = Supervisor::default().register("test");
-        for (code, last) in [
-            (Code::DeadlineExceeded, "local"),
-            (Code::Unavailable, "remote"),
-        ] {
-            let service: Arc<dyn NodeService> = Arc::new(Failing(code));
-            let ended = run_once(&service, &status, &remote, Some(&local)).await;
-            assert_eq!(ended.unwrap_err().to_string(), last);
-        }
-    }
 }

@@ -68,7 +68,7 @@ impl From<TxError> for ControlError {
             TxError::NotFound { .. } => Self::NotFound(text),
             TxError::OutOfSequence { .. } => Self::OutOfSequence,
             TxError::UnknownResourceKind { .. } => Self::Invalid(text),
-            TxError::Unreadable(_) => Self::Precondition(text),
+            TxError::Unreadable(_) | TxError::NeedsFormat { .. } => Self::Precondition(text),
         }
     }
 }

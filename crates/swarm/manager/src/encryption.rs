@@ -7,9 +7,9 @@ use skep_store::records::{Json, NamedRecord, Record, UnreadableRecord};
 
 const NAME: &str = "encryption";
 
-/// Why dockerd and earlier releases are refused.
+/// Why dockerd is refused.
 pub(crate) const UNSUPPORTED_NODE: &str =
-    "this swarm is encrypted, which needs skep 0.3 or later on every node";
+    "this swarm is encrypted, which needs skep on every node, not dockerd";
 
 /// The stored state. A swarm without the record is not encrypted.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -24,12 +24,8 @@ fn state_and_address(node: &Node) -> Option<(i32, &str)> {
     Some((status.state, &status.addr))
 }
 
-/// Whether the node runs dockerd. skep nodes report their data path address. A node without a
-/// description counts as skep.
 pub fn is_dockerd(node: &Node) -> bool {
-    let description = node.description.as_ref();
-    let engine = description.and_then(|description| description.engine.as_ref());
-    engine.is_some_and(|engine| !engine.labels.contains_key(skep_objects::DATA_PATH_LABEL))
+    node.runs_dockerd()
 }
 
 #[cfg(test)]

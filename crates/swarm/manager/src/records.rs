@@ -3,6 +3,7 @@
 use std::marker::PhantomData;
 use std::sync::Arc;
 
+use skep_objects::data_format;
 use skep_objects::swarmkit::list_resources_request::Filters;
 use skep_objects::swarmkit::{
     CreateExtensionRequest, CreateResourceRequest, ListResourcesRequest, RemoveResourceRequest,
@@ -10,6 +11,7 @@ use skep_objects::swarmkit::{
 };
 use skep_rpc::swarmkit::control_server::Control;
 use skep_store::StoreObject as _;
+use skep_store::records::formats::DataFormat;
 use skep_store::records::{self, Record, UnreadableRecord};
 use tonic::{Code, Request, Status};
 
@@ -83,7 +85,8 @@ impl<T: Record> RecordClient<T> {
 
     async fn try_put(&self, name: &str, record: &T) -> Result<(), Status> {
         let stored = self.find(name).await?;
-        let resource = records::encode(record, name, stored.as_ref()).map_err(unreadable)?;
+        let encoded = records::encode(record, name, stored.as_ref(), self.format().await?);
+        let resource = encoded.map_err(|error| Status::failed_precondition(error.to_string()))?;
         match stored {
             None => self.create(resource).await,
             Some(stored) if stored == resource => Ok(()),
@@ -100,6 +103,16 @@ impl<T: Record> RecordClient<T> {
                     .map(drop)
             }
         }
+    }
+
+    /// The store's data format, if this kind depends on it. It never falls, so it need not be current.
+    async fn format(&self) -> Result<u32, Status> {
+        if T::SHAPES.is_empty() {
+            return Ok(data_format::OLDEST);
+        }
+        let formats = RecordClient::<DataFormat>::new(self.control.clone());
+        let stored = formats.list(Vec::new(), Vec::new()).await?;
+        Ok(DataFormat::among(&stored))
     }
 
     async fn create(&self, resource: Resource) -> Result<(), Status> {

@@ -1,4 +1,4 @@
-//! What `swarm upgrade` shares with the nodes: their status, and the installation script, which it also runs over SSH.
+//! What `swarm upgrade` shares with the nodes: their status, and the installation script.
 
 use std::io::{self, Read as _};
 use std::path::Path;

@@ -1,7 +1,9 @@
 #!/bin/sh
 # Replaces the program of the daemon in whose data root this file is, as upgrade/upgrade.sh.
 #
-#   stage DIGEST      checks ./file-DIGEST, unpacks its program to PROGRAM.new, and prints that one's digest
+#   stage DIGEST OLDEST
+#                     checks ./file-DIGEST, unpacks its program to PROGRAM.new, and prints that one's digest.
+#                     The program must have at least the version OLDEST
 #   install SECONDS   restarts the daemon with it, in the background. Unless the new daemon writes its process id
 #                     to ./confirmed within that time, PROGRAM.previous is restored. The result is in ./state
 #   recover PROGRAM UNIT
@@ -75,7 +77,6 @@ stage() {
     rm -f "$dir/staged" "$program.new"
     # Half a program may have filled the disk.
     trap '[ -e "$dir/staged" ] || rm -f "$program.new"' EXIT
-    [ -n "$unit" ] || [ -z "${SKEP_NEEDS_SYSTEMD:-}" ] || fail "systemd does not run its daemon: upgrade it by hand"
     [ "$(digest_of "$file")" = "$1" ] || fail "the file does not have the digest $1"
     kind=$(kind_of "$file")
     [ "$kind" = program ] || [ "$program $unit" = "/usr/bin/skep skep.service" ] ||
@@ -92,6 +93,8 @@ stage() {
         fail "the program is not for $(uname -m): name one file for each architecture"
     said=$(timeout 60 "$program.new" daemon --version 2>&1) || said="exit code $?. $said"
     case $said in "skep version"*) ;; *) fail "the program is not skep, or does not run here: $(echo "${said:-it prints no version}" | head -n 1)" ;; esac
+    version=$(echo "$said" | sed 's/^skep version \([^,]*\).*/\1/; q')
+    printf '%s\n' "$2" "$version" | sort -V -c 2>/dev/null || fail "the program is skep $version, and this node needs $2 or newer for the swarm's data"
     said=$(arguments=$(printf '%s\n--validate' "$arguments"); exec_with_arguments timeout 60 "$program.new" 2>&1) ||
         fail "the program refuses this node's settings: $said"
     sync "$program.new"
@@ -219,7 +222,7 @@ watch() {
 }
 
 case $1 in
-stage) stage "$2" ;;
+stage) stage "$2" "$3" ;;
 install) install "$2" ;;
 watch) watch "$2" ;;
 discard)

@@ -129,12 +129,6 @@ impl Middleware {
             body: String::new(),
         }
     }
-
-    /// It applies to no request, but disables its route on nodes of release be4ad317.
-    #[must_use]
-    pub fn version_check() -> Self {
-        Self::When(Rule::Any(Vec::new()), Box::new(Self::status(404)))
-    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -66,7 +66,7 @@ pub struct Entry {
     pub proxy_protocol: bool,
     /// The client is the peer, even if that is a trusted proxy, as in Traefik.
     pub peer_is_client: bool,
-    /// Replaces `trusted` and `proxy_protocol`, which older releases read.
+    /// Replaces `trusted` and `proxy_protocol`.
     #[serde(skip_serializing_if = "is_default")]
     pub separate_trust: Option<SeparateTrust>,
     #[serde(skip_serializing_if = "is_default")]
@@ -131,7 +131,7 @@ pub enum Redirect {
 
 /// Sends the requests that match a rule, at one port, to a target.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "wire::WireRoute", into = "wire::WireRoute")]
+#[serde(from = "wire::WireRoute")]
 pub struct Route {
     pub name: String,
     pub port: u16,
@@ -139,7 +139,7 @@ pub struct Route {
     pub rule: Rule,
     /// The matching route with the highest priority wins.
     pub priority: u64,
-
+    #[serde(rename = "steps")]
     pub middlewares: Vec<Middleware>,
     pub target: Target,
 }

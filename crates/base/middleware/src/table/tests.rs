@@ -45,40 +45,12 @@ fn middlewares_keep_their_released_form() {
 }
 
 #[test]
-fn a_route_with_a_newer_middleware_is_disabled_for_older_nodes() {
-    let route = Route {
-        name: "a".to_owned(),
-        port: 443,
-        has_tls: true,
-        rule: super::Rule::Host("a.example".to_owned()),
-        priority: 1,
-        middlewares: vec![Middleware::ClientCertificate(String::new())],
-        target: super::Target::Service("a".to_owned()),
-    };
-    let sent = json!(route);
-    assert_eq!(
-        (&sent["steps"], &sent["target"]),
-        (&json!([]), &json!("closed"))
-    );
-    assert_eq!(serde_json::from_value::<Route>(sent).unwrap(), route);
-}
-
-#[test]
-fn older_nodes_get_the_backend_of_a_forward_auth_in_its_address() {
-    for (backend, address) in [
-        ("web:80", json!("http://web:80/ok")),
-        ("web:80/auth", Value::Null),
-    ] {
-        let auth = json!({
-            "address": "http://web/ok", "copied": [], "shown": [], "trusts_forwarded": true, "options": {"backend": backend},
-        });
-        let route = json!({
-            "name": "a", "port": 80, "has_tls": false, "rule": {"host": "a.example"}, "priority": 1,
-            "steps": [{"ask_about": auth}], "target": "closed",
-        });
-        let route: Route = serde_json::from_value(route).unwrap();
-        let sent = json!(route);
-        assert_eq!(sent["steps"][0]["ask_about"]["address"], address);
-        assert_eq!(serde_json::from_value::<Route>(sent).unwrap(), route);
-    }
+fn a_route_of_0_3_0_gets_its_extended_content() {
+    let sent = json!({
+        "name": "a", "port": 443, "has_tls": true, "rule": {"host": "a.example"}, "priority": 1,
+        "steps": [], "target": "closed", "extended": [[{"retry": 2}], {"service": "a"}],
+    });
+    let route: Route = serde_json::from_value(sent).unwrap();
+    assert_eq!(json!(route.middlewares), json!([{"retry": 2}]));
+    assert_eq!(route.target, super::Target::Service("a".to_owned()));
 }

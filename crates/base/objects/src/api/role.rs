@@ -9,10 +9,10 @@ use serde::{Deserialize, Serialize};
 /// viewer's, but a list of routes of its own.
 ///
 /// Roles are shown as `viewer`, `operator` and `admin`. They are stored and sent as `looks`, `operates` and
-/// `administers`, which all releases understand. Both spellings are accepted as input.
+/// `administers`. JSON may have either spelling.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Role {
-    /// Only for API keys: reads one stack, and changes its images. Older releases cannot decode it, and so refuse the key.
+    /// Only for API keys: reads one stack, and changes its images.
     #[serde(rename = "deployer")]
     Deployer,
     /// Has read-only access to everything except keys and files.
@@ -33,9 +33,9 @@ impl FromStr for Role {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         match text {
             "deployer" => Ok(Self::Deployer),
-            "viewer" | "looks" => Ok(Self::Viewer),
-            "operator" | "operates" => Ok(Self::Operator),
-            "admin" | "administers" => Ok(Self::Admin),
+            "viewer" => Ok(Self::Viewer),
+            "operator" => Ok(Self::Operator),
+            "admin" => Ok(Self::Admin),
             other => Err(format!(
                 "invalid role {other:?}: must be viewer, operator or admin, or deployer for an API key"
             )),
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn both_spellings_are_accepted_and_the_released_one_is_stored() {
+    fn json_may_have_either_spelling_and_the_released_one_is_stored() {
         for (role, shown, stored) in [
             (Viewer, "viewer", "looks"),
             (Operator, "operator", "operates"),
@@ -79,7 +79,6 @@ mod tests {
             assert_eq!(role.to_string(), shown);
             assert_eq!(serde_json::json!(role), stored);
             for name in [shown, stored] {
-                assert_eq!(name.parse(), Ok(role));
                 assert_eq!(serde_json::from_value::<Role>(name.into()).unwrap(), role);
             }
         }

@@ -286,7 +286,8 @@ table! {
         ONE_OFF_ATTACHED_LABEL = "skep.one-off.attached", [Service], any, "", "", "A client starts its container, after it has attached. The value is the size of its terminal, as `ROWSxCOLUMNS`";
         UPGRADE_NODE_LABEL = "skep.upgrade.node", [Config], any, "", "", "The id of the node that `swarm upgrade` is restarting";
         UPGRADE_PROGRESS_LABEL = "skep.upgrade.progress", [Config], any, "", "", "How far `swarm upgrade` is";
-        UPGRADE_FAILURE_LABEL = "skep.upgrade.failure", [Node], any, "", "", "Why its upgrade over SSH has failed, for the doctor";
+        UPGRADE_PENDING_LABEL = "skep.upgrade.pending", [Engine], any, "", "", "`true` while the node can still be rolled back to its previous program";
+        DATA_FORMAT_LABEL = "skep.data-format", [Engine], any, "", "", "The newest data format that the node's program reads. Without the label, it is 1";
         OPERATIONS_LABEL = "skep.operations", [Engine], any, "", "", "`true` if the node supports secret variables, one-off tasks, hooks and schedules";
         CAPABILITIES_LABEL = "skep.capabilities", [Engine], any, "", "", "The features that the node supports, separated by commas";
         OBSTACLE_LABEL = "skep.copies.obstacle", [Engine], any, "", "",
@@ -299,7 +300,5 @@ table! {
             "The node's WireGuard public key, in base64";
         SUBNETS_LABEL = "skep.subnets", [Engine], any, "", "",
             "The subnets of the host, which swarm networks avoid: `192.0.2.0/24,198.51.100.0/24 via 10.0.0.0/8`";
-        ADDED_SUBNETS_LABEL = "skep.added-subnets", [Engine], any, "", "",
-            "`true` if the node supports subnets that are added to a full overlay network";
     }
 }

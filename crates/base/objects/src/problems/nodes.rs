@@ -1,6 +1,7 @@
 //! Problems of nodes: managers and workers that are gone, and disks that are full.
 
 use super::{Level, NodeFacts, Problem, Subject};
+use crate::capabilities::OUTDATED;
 
 /// Disk usage thresholds: the first is worth reporting, the second needs an operator.
 pub const FULL_PERCENT: u64 = 90;
@@ -28,6 +29,8 @@ pub(super) fn problems(nodes: &[NodeFacts]) -> Vec<Problem> {
             ..Problem::default()
         });
     }
+    let refused = nodes.iter().filter(|node| node.message == OUTDATED);
+    found.extend(refused.map(outdated));
     let ready = nodes.iter().filter(|node| node.state == "ready");
     found.extend(ready.clone().filter_map(cloned));
     found.extend(
@@ -81,6 +84,18 @@ fn cloned(node: &NodeFacts) -> Option<Problem> {
         check: "certificates".to_owned(),
         ..Problem::default()
     })
+}
+
+fn outdated(node: &NodeFacts) -> Problem {
+    Problem {
+        level: Level::Bad,
+        text: format!("The managers refuse {}", node.name),
+        why: OUTDATED.to_owned(),
+        advice: "install that version on its host. Until then its tasks keep running, and cannot be changed".to_owned(),
+        about: vec![subject(node)],
+        check: "versions".to_owned(),
+        ..Problem::default()
+    }
 }
 
 fn full(node: &NodeFacts) -> Problem {

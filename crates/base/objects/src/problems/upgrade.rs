@@ -1,9 +1,8 @@
-//! The problems of `swarm upgrade`. The command line applies these rules for managers that are too old for them.
+//! The problems of `swarm upgrade`.
 
 use std::time::Duration;
 
-use super::{Level, Problem, Subject};
-use crate::UPGRADE_FAILURE_LABEL;
+use super::{Level, Problem};
 use crate::labels::UPGRADE_LOCK;
 
 /// How often the command renews its lock.
@@ -40,21 +39,6 @@ pub fn of_lock(progress: &str, age: Duration) -> Problem {
         text: text.to_owned(),
         why: progress.to_owned(),
         advice,
-        ..Problem::default()
-    }
-}
-
-/// For a node with [`UPGRADE_FAILURE_LABEL`], whose value is the `reason`.
-#[must_use]
-pub fn of_node(id: &str, name: &str, reason: &str) -> Problem {
-    Problem {
-        check: "upgrade".to_owned(),
-        text: format!("The upgrade of {name} has failed"),
-        why: reason.to_owned(),
-        advice: format!(
-            "run `skep swarm upgrade` with a program that works, or dismiss this: skep node update --label-rm {UPGRADE_FAILURE_LABEL} {id}"
-        ),
-        about: vec![Subject::new("nodes", id, name)],
         ..Problem::default()
     }
 }

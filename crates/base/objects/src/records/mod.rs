@@ -17,11 +17,11 @@ pub struct UnreadableRecord {
     pub cause: String,
 }
 
-/// Refuses a stored version above the `supported` one. A record without a version has version 1.
-pub fn check_version(stored: Option<&str>, supported: u32) -> Result<(), String> {
+/// Returns the stored version, unless it is above the `supported` one. A record without a version has version 1.
+pub fn check_version(stored: Option<&str>, supported: u32) -> Result<u32, String> {
     let stored = stored.unwrap_or("1");
     match stored.parse::<u32>() {
-        Ok(version) if version <= supported => Ok(()),
+        Ok(version) if version <= supported => Ok(version),
         _ => Err(format!(
             "it has version {stored}, and this manager supports version {supported}"
         )),

@@ -62,9 +62,7 @@ fn read_site(
         .find(|it| it.name != "dns")
     {
         Some(option) => Err(option.error("unsupported directive")),
-        None => {
-            directives::branches(site, site, Branch::default()).map(|it| for_newer_nodes(site, it))
-        }
+        None => directives::branches(site, site, Branch::default()),
     };
     tls().for_each(|it| read_tls_arguments(service, it, builder));
     let name = format!("{}:{}@caddy", service.name, site.label);
@@ -134,23 +132,6 @@ fn read_site(
         }
     }
     branches.map(drop)
-}
-
-/// Release be4ad317 matches encoded paths and non-ASCII text differently, so its nodes would let requests past a
-/// matcher or a refusing branch.
-fn for_newer_nodes(site: &Directive, mut branches: Vec<Branch>) -> Vec<Branch> {
-    let has_matchers = site.children().any(|it| it.name.starts_with('@'));
-    let refuses = |it: &Branch| {
-        it.middlewares
-            .iter()
-            .any(|it| matches!(it, Middleware::Respond { .. } | Middleware::When(..)))
-    };
-    if has_matchers || branches.iter().any(refuses) {
-        for branch in &mut branches {
-            branch.middlewares.push(Middleware::version_check());
-        }
-    }
-    branches
 }
 
 fn backend(service: &ServiceInfo, site: &str, branch: &Branch, builder: &mut Builder) -> String {

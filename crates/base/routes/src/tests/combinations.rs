@@ -269,23 +269,6 @@ fn a_caddy_matcher_for_a_changed_header_disables_the_site() {
 }
 
 #[test]
-fn older_nodes_serve_no_part_of_a_caddy_site_with_a_guard() {
-    let labels = [
-        ("caddy", "a.test"),
-        ("caddy.reverse_proxy", "{{upstreams 80}}"),
-        ("caddy.handle", "/private/*"),
-        ("caddy.handle.respond", "403"),
-    ];
-    for (labels, served) in [(&labels[..2], 2), (&labels[..], 0)] {
-        let routes = sites(&[service("a", labels)]).table.routes;
-        let open = routes
-            .iter()
-            .filter(|it| serde_json::json!(it)["target"] != "closed");
-        assert_eq!(open.count(), served);
-    }
-}
-
-#[test]
 fn omitted_entry_points_and_negative_intervals_get_traefik_s_defaults() {
     let labels = [
         ("traefik.tcp.routers.db.rule", "HostSNI(`*`)"),

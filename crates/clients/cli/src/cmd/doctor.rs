@@ -68,10 +68,7 @@ async fn move_node(context: &Context, matches: &Matches) -> Result<(), CliError>
 }
 
 async fn doctor(context: &Context, matches: &Matches) -> Result<(), CliError> {
-    let mut found = context.client.get("/swarm/doctor").await?;
-    if let Some(found) = found.as_array_mut() {
-        super::upgrade_findings::add(context, found).await;
-    }
+    let found = context.client.get("/swarm/doctor").await?;
     match matches.text("format") {
         "" => {}
         "json" => {

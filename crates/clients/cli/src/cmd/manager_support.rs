@@ -1,9 +1,9 @@
-//! Checks for managers that would silently ignore a feature: dockerd, and releases from before it.
+//! Checks for managers that would silently ignore a feature, because they run dockerd.
 
 use serde_json::Value;
 use skep_client::{filters, url};
 use skep_objects::api::node::Node;
-use skep_objects::capabilities::Capability;
+use skep_objects::capabilities::unsupported_by_dockerd;
 use skep_objects::{PRE_DEPLOY_LABEL, SCHEDULE_LABEL, secret_variables};
 
 use super::typed::get;
@@ -13,9 +13,10 @@ use crate::error::{CliError, ErrorCause, cause_of};
 pub(super) async fn require(context: &Context, feature: &str) -> Result<(), CliError> {
     let filter = filters(&["role=manager".to_owned()])?;
     let managers: Vec<Node> = get(&context.client, &url("/nodes", &[("filters", &filter)])).await?;
-    match older_manager(&managers) {
-        Some(name) => Err(CliError::new(format!(
-            "the manager {name} does not support {feature}: upgrade it first"
+    match dockerd_among(&managers) {
+        Some(name) => Err(CliError::new(unsupported_by_dockerd(
+            &format!("the manager {name}"),
+            feature,
         ))),
         None => Ok(()),
     }
@@ -24,18 +25,14 @@ pub(super) async fn require(context: &Context, feature: &str) -> Result<(), CliE
 /// Rewords the error of a daemon that lacks a route.
 pub(super) fn explain_missing_route(feature: &str) -> impl Fn(CliError) -> CliError {
     move |error| match cause_of(&error) {
-        ErrorCause::NoRoute => CliError::new(format!(
-            "this manager does not support {feature}: upgrade it first"
-        )),
+        ErrorCause::NoRoute => CliError::new(unsupported_by_dockerd("this manager", feature)),
         _ => error,
     }
 }
 
-pub(super) fn older_manager(managers: &[Node]) -> Option<&str> {
-    let older = managers
-        .iter()
-        .find(|it| it.lacks(Capability::Operations))?;
-    Some(&older.description.hostname)
+fn dockerd_among(managers: &[Node]) -> Option<&str> {
+    let dockerd = managers.iter().find(|manager| manager.runs_dockerd())?;
+    Some(&dockerd.description.hostname)
 }
 
 /// Makes no request for a spec without hook, schedule and secret variables.
@@ -72,11 +69,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_described_manager_without_the_label_is_older() {
-        let new = json!({"Description": {"Hostname": "a", "Engine": {"Labels": {"skep.operations": "true"}}}});
-        let old = json!({"Description": {"Hostname": "b", "Engine": {}}});
-        let nodes: Vec<Node> = crate::cmd::typed::decode(json!([new, {}, old])).unwrap();
-        assert_eq!(older_manager(&nodes[..2]), None);
-        assert_eq!(older_manager(&nodes), Some("b"));
+    fn only_a_described_manager_without_capabilities_runs_dockerd() {
+        let skep = json!({"Description": {"Hostname": "a", "Engine": {"Labels": {"skep.capabilities": "encryption"}}}});
+        let dockerd = json!({"Description": {"Hostname": "b", "Engine": {}}});
+        let nodes: Vec<Node> = crate::cmd::typed::decode(json!([skep, {}, dockerd])).unwrap();
+        assert_eq!(dockerd_among(&nodes[..2]), None);
+        assert_eq!(dockerd_among(&nodes), Some("b"));
     }
 }

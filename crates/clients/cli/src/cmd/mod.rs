@@ -35,7 +35,6 @@ mod swarm;
 mod system;
 mod typed;
 mod upgrade;
-mod upgrade_findings;
 mod versioned;
 pub(crate) mod versions;
 mod volume;

@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use skep_manager::local_data::hostname;
 use skep_manager::support::{data_path_address, wireguard_key};
-use skep_objects::capabilities::Capability;
 use skep_objects::skep_v1::{TunnelPeer, TunnelReport};
 use skep_objects::swarmkit::{NodeRole, node_status::State};
 use skep_store::View;
@@ -21,7 +20,7 @@ pub(crate) type Members = BTreeMap<String, Member>;
 pub(crate) struct Member {
     pub name: String,
     pub is_ready: bool,
-    /// It runs dockerd or an earlier release.
+    /// It runs dockerd, or a skep that the managers refuse.
     pub lacks_support: bool,
     /// `None` until it has published its key.
     pub peer: Option<TunnelPeer>,
@@ -64,11 +63,11 @@ pub(crate) fn members(view: &View, reports: &Reports) -> Members {
             .filter_map(|observer| observer.seen_endpoints.get(&node.id));
         let seen: BTreeSet<SocketAddr> = seen.filter_map(|text| text.parse().ok()).collect();
         peer.seen_endpoints = seen.iter().map(ToString::to_string).collect();
-        let is_peer = node.supports(Capability::Encryption) && !peer.public_key.is_empty();
+        let is_peer = node.runs_skep() && !peer.public_key.is_empty();
         let member = Member {
             name: hostname(view, &node.id).to_owned(),
             is_ready: state == State::Ready,
-            lacks_support: node.lacks(Capability::Encryption),
+            lacks_support: node.runs_dockerd() || node.is_outdated(),
             peer: is_peer.then_some(peer),
             report,
         };

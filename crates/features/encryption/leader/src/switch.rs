@@ -30,7 +30,7 @@ pub(crate) fn check_members(members: &Members) -> Result<(), String> {
     };
     if let Some(names) = names(|member| member.lacks_support) {
         return Err(format!(
-            "encryption needs skep 0.3 or later on every node: migrate, upgrade or remove {names}"
+            "encryption needs skep on every node: migrate, upgrade or remove {names}"
         ));
     }
     match names(|member| !member.is_ready) {

@@ -112,9 +112,9 @@ async fn data_labels(mut call: Call) -> Result<Response> {
 
 fn explain(status: Status) -> ApiError {
     match status.code() {
-        Code::Unimplemented => ApiError::not_implemented(
-            "the leader runs dockerd or an older skep, which does not track local data",
-        ),
+        Code::Unimplemented => {
+            ApiError::not_implemented("the leader runs dockerd, which does not track local data")
+        }
         Code::Aborted => ApiError::unavailable(status.message()),
         _ => status.into(),
     }

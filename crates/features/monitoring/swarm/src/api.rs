@@ -12,7 +12,6 @@ use skep_api::{
 use skep_async_trait::async_trait;
 use skep_manager::RecordClient;
 use skep_manager::volumes::replicated::host;
-use skep_objects::capabilities::Capability;
 use skep_objects::labels;
 use skep_objects::swarmkit::{Annotations, ClusterSpec, Node};
 use skep_objects::thresholds::Metric;
@@ -130,9 +129,7 @@ async fn purge(call: Call, service: &str) -> Result<Response> {
         .put(&LogPurge::name(&id), &LogPurge(SystemTime::now()))
         .await?;
     let view = call.api.swarm.view()?;
-    let nodes = view
-        .nodes()
-        .filter(|node| node.supports(Capability::Monitoring));
+    let nodes = view.nodes().filter(|node| node.runs_skep());
     let asked = Vec::from_iter(nodes.map(|node| purge_on(&call.api, node, &id)));
     let failed: Vec<_> = stream::iter(asked)
         .buffered(CONCURRENT_NODES)

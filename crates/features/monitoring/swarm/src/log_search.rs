@@ -13,7 +13,6 @@ use skep_engine::{BoxStream, LogOptions};
 use skep_kept_logs::Query;
 use skep_manager::support::is_down;
 use skep_manager::volumes::replicated::host;
-use skep_objects::capabilities::Capability;
 use skep_objects::kept_logs::{LogEntry, LogLine, LogTime, UnreachedNode};
 use skep_objects::swarmkit::{LogMessage, LogSelector, LogStream, Node};
 use skep_objects::timestamp::system_time;
@@ -60,9 +59,7 @@ struct Merger {
 pub async fn search_logs(daemon: Arc<Daemon>, query: Query) -> Result<BoxStream<LogEntry>> {
     let begun = SystemTime::now();
     let view = daemon.swarm.view()?;
-    let nodes = view
-        .nodes()
-        .filter(|node| node.supports(Capability::Monitoring));
+    let nodes = view.nodes().filter(|node| node.runs_skep());
     let asked = Vec::from_iter(nodes.map(|node| ask(&daemon, node.clone(), &query)));
     let results: Vec<_> = stream::iter(asked)
         .buffered(CONCURRENT_NODES)

@@ -6,8 +6,8 @@ use http::StatusCode;
 use serde_json::{Value, json};
 use skep_api::Role::{Operator, Viewer};
 use skep_api::{
-    ApiError, Call, ChangeKind, Daemon, Feature, Finding, Response, Result, Route, ServiceChange,
-    Setup, call, call_leader, lookup,
+    ApiError, Call, ChangeKind, Daemon, Feature, Response, Result, Route, ServiceChange, Setup,
+    call, call_leader, lookup,
 };
 use skep_async_trait::async_trait;
 use skep_objects::canary::CanaryMode;
@@ -19,7 +19,6 @@ use skep_rpc::skep_v1::certificates_client::CertificatesClient;
 use crate::commands::CertificateCommand as Command;
 use crate::derived::domains_in_use;
 use crate::leaf::check_certificate;
-use crate::older_managers::{check_protections, ignored_protections};
 use crate::report::{ServiceNames, routes};
 use crate::{canary, routing_commands};
 
@@ -127,8 +126,6 @@ impl Feature for ProxyFeature {
         }
         if let Some((name, domains)) = domains_of(spec) {
             let view = call.api.swarm.view()?;
-            let current = current.and_then(|it| it.spec.as_ref());
-            check_protections(&view, spec, current).map_err(ApiError::invalid)?;
             change.warnings.extend(domains_in_use(&view, name, domains));
         }
         Ok(())
@@ -142,14 +139,6 @@ impl Feature for ProxyFeature {
         }
         let explain = |why| format!("the secret has the label {CERTIFICATE_LABEL}, but {why}");
         check_certificate(&spec.data).map_err(|why| ApiError::invalid(explain(why)))
-    }
-
-    /// An older leader does not know these.
-    async fn findings(&self, daemon: &Daemon) -> Vec<Finding> {
-        let texts = daemon.swarm.view().map(|it| ignored_protections(&it));
-        let advice = "its routes are unprotected while that manager is the leader";
-        let finding = |text| Finding::problem("versions", "swarm", text, advice);
-        texts.into_iter().flatten().map(finding).collect()
     }
 }
 

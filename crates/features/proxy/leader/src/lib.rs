@@ -37,7 +37,6 @@ mod keys;
 mod leaf;
 mod listing;
 mod maintenance;
-mod older_managers;
 mod order_error;
 mod private_ca;
 mod references;

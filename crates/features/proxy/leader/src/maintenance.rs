@@ -3,13 +3,10 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use skep_manager::is_dockerd;
+use skep_manager::dockerd_refusal;
 use skep_manager::support::ControlError;
-use skep_manager::volumes::replicated::host;
 use skep_middleware::table::Target;
-use skep_objects::capabilities::Capability;
 use skep_objects::problems::{Level, Problem, Subject};
-use skep_objects::swarmkit::NodeRole;
 use skep_routes::Routing;
 use skep_store::records::{Json, NamedRecord, Record};
 use skep_store::{StoreObject as _, Tx, View};
@@ -86,14 +83,8 @@ fn check(view: &View, id: &str, text: &str) -> Result<(), ControlError> {
         )));
     }
     // A worker that runs dockerd has no reverse proxy.
-    let mut nodes = view
-        .nodes()
-        .filter(|node| !is_dockerd(node) || node.role() == NodeRole::Manager);
-    if let Some(older) = nodes.find(|node| node.lacks(Capability::Monitoring)) {
-        return Err(ControlError::Invalid(format!(
-            "the node {} does not support maintenance pages: upgrade it first",
-            host(older)
-        )));
+    if let Some(refusal) = dockerd_refusal(view, "maintenance pages") {
+        return Err(ControlError::Invalid(refusal));
     }
     Ok(())
 }

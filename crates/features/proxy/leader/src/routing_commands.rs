@@ -112,7 +112,7 @@ async fn answer<T>(asked: impl Future<Output = Result<T, Status>>) -> skep_api::
         Ok(Err(status)) => Err(match status.code() {
             Code::InvalidArgument => ApiError::invalid(status.message()),
             Code::Unimplemented => {
-                ApiError::not_implemented("the leader does not support this: upgrade it first")
+                ApiError::not_implemented("the leader runs dockerd, which does not support this")
             }
             _ => status.into(),
         }),

@@ -37,7 +37,7 @@ pub fn deploy(
         // An operator may deploy the stored file again, so a deployer must not replace it.
         request = None;
     } else if request.is_none() && !is_partial {
-        stacks::refuse_old_client(tx, stack)?;
+        stacks::require_record(tx, stack)?;
     }
     triggers::admit(tx, stack, &options.trigger, is_partial)?;
     refuse_while_running(tx, stack, &options, is_partial)?;
@@ -148,7 +148,7 @@ fn merge(
 ) -> Result<(Specs, Vec<(String, Stage)>)> {
     let mut all = current.clone();
     let mut listed = Vec::<(String, Stage)>::new();
-    all.objects = Some(objects::current(tx, stack, chosen));
+    all.objects = objects::current(tx, stack, chosen);
     for (mut spec, depends_on) in services {
         let name = specs::name(&spec.0).to_owned();
         if specs::stack(Some(&spec.0)) != Some(stack) || listed.iter().any(|(own, _)| *own == name)

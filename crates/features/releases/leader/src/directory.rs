@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use sha2::{Digest as _, Sha256};
 use skep_manager::local_data::{Claim, NodeVolume, PathSearch, hostname};
 use skep_manager::support::ControlError;
-use skep_objects::capabilities::Capability;
 use skep_objects::project_files::bind_mounts;
 use skep_objects::stack::{
     Directory, Files, ProjectMount, Stack, SurveyRequest, contains, join, shown,
@@ -71,17 +70,17 @@ pub fn decide(
         path: PathBuf::from_iter((files == Files::InPlace).then_some(&request.checkout)),
         written: BTreeMap::new(),
     };
-    let older = view.nodes().find(|node| node.lacks(Capability::Stacks));
-    let older = older.map(|node| hostname(view, &node.id));
+    let dockerd = view.nodes().find(|node| node.runs_dockerd());
+    let dockerd = dockerd.map(|node| hostname(view, &node.id));
     match (known, request.files.map(directory)) {
         (Some(known), None) => Ok(Some(known.clone())),
         (Some(known), Some(new)) if known.files == new.files && known.path == new.path => {
             Ok(Some(known.clone()))
         }
         (known, Some(new)) => {
-            if let Some(node) = older.filter(|_| new.files == Files::Copy) {
+            if let Some(node) = dockerd.filter(|_| new.files == Files::Copy) {
                 return Err(ControlError::Invalid(format!(
-                    "--files copy needs a newer skep on node {node}: upgrade it first"
+                    "--files copy needs skep on all nodes, and {node} runs dockerd"
                 )));
             }
             known.map_or(Ok(()), |known| {
@@ -92,11 +91,11 @@ pub fn decide(
         (None, None) if request.mounts.is_empty() => Ok(None),
         (None, None) if has_own_files(view, stack, request) => Ok(Some(directory(Files::InPlace))),
         (None, None) => {
-            warnings.extend(older.map(|node| {
-                format!("the stack gets no directory of its own, because node {node} runs dockerd or an older skep")
+            warnings.extend(dockerd.map(|node| {
+                format!("the stack gets no directory of its own, because node {node} runs dockerd")
             }));
             Ok(Some(directory(
-                older.map_or(Files::Copy, |_| Files::InPlace),
+                dockerd.map_or(Files::Copy, |_| Files::InPlace),
             )))
         }
     }

@@ -1,6 +1,6 @@
 //! Adds, ends and removes the releases of a stack, and finds the last good one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use skep_manager::support::{KeptBackups, Notice, keep_images};
 use skep_objects::release::{Release, State};
@@ -117,11 +117,11 @@ pub fn current_specs(view: &View, stack: &str) -> Result<Specs> {
     });
     let mut specs = Specs {
         services: services.collect(),
-        objects: None,
+        objects: BTreeSet::new(),
     };
     // A rotation creates its version before its release.
     let mounted = specs.iter().flat_map(objects::mounted).collect();
-    specs.objects = Some(objects::current(view, stack, &mounted));
+    specs.objects = objects::current(view, stack, &mounted);
     Ok(specs)
 }
 

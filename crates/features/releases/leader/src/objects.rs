@@ -95,8 +95,7 @@ pub fn changed(
     new: &Specs,
 ) -> impl Iterator<Item = (String, String, bool)> + use<> {
     let by_name = |specs: &Specs| {
-        let ids = specs.objects.clone().unwrap_or_default();
-        let own = versions_of(view, stack).filter(|version| ids.contains(version.id));
+        let own = versions_of(view, stack).filter(|version| specs.objects.contains(version.id));
         BTreeMap::from_iter(own.map(|version| {
             let name = (version.is_secret, version.name().to_owned());
             (name, version.annotations.name.clone())
@@ -145,10 +144,8 @@ pub fn newest_version(view: &View, reference: &SecretReference) -> Option<(Strin
 
 /// Makes the names resolve to the release's versions, for later deployments and for the labels that name them.
 pub fn activate(tx: &mut Tx, stack: &str, specs: &Specs) -> Result<()> {
-    // A release of 0.2.0 has only what its containers mount.
-    let of_containers = || specs.iter().flat_map(mounted).collect();
-    for id in specs.objects.clone().unwrap_or_else(of_containers) {
-        make_newest(tx, stack, &id)?;
+    for id in &specs.objects {
+        make_newest(tx, stack, id)?;
     }
     Ok(())
 }
@@ -168,7 +165,7 @@ pub fn kept(view: &View) -> Result<BTreeSet<String>> {
         if progress.release.state != State::Failed {
             let specs = progress.specs(view)?;
             kept.extend(specs.iter().flat_map(mounted));
-            kept.extend(specs.objects.into_iter().flatten());
+            kept.extend(specs.objects);
         }
     }
     Ok(kept)

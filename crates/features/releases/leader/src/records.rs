@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use skep_manager::support::ControlError;
 use skep_objects::release::{Dependencies, Options, Release, State};
 use skep_objects::swarmkit::ServiceSpec;
+use skep_store::records::formats::{RELEASE_SPECS, Shape};
 use skep_store::records::{Json, NamedRecord, Protobuf, Record};
 use skep_store::{TxError, View};
 
@@ -15,9 +16,8 @@ pub type Result<T> = std::result::Result<T, ControlError>;
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Specs {
     pub services: BTreeMap<String, Entry>,
-    /// The ids of the newest versions of its secrets and configs. Releases of 0.2.0 have none.
-    #[serde(default)]
-    pub objects: Option<BTreeSet<String>>,
+    /// The ids of the newest versions of its secrets and configs.
+    pub objects: BTreeSet<String>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -130,6 +130,7 @@ impl Source {
 
 impl Record for Specs {
     const KIND: &str = "skep.release-specs";
+    const SHAPES: &[Shape] = RELEASE_SPECS;
     type Encoding = Json;
 }
 

@@ -150,17 +150,9 @@ fn keep_secrets(view: &View, target: &mut Specs, current: &Specs) {
     }
     let files = specs::project_secrets(target.iter().chain(current.iter()));
     let is_kept = |id: &String| view.secret(id).is_some() && !files.contains(id);
-    if let Some(ids) = &mut target.objects {
-        ids.retain(|id| !is_kept(id));
-        ids.extend(
-            current
-                .objects
-                .iter()
-                .flatten()
-                .filter(|id| is_kept(id))
-                .cloned(),
-        );
-    }
+    target.objects.retain(|id| !is_kept(id));
+    let kept = current.objects.iter().filter(|id| is_kept(id));
+    target.objects.extend(kept.cloned());
 }
 
 /// The last deployment may have been made for an edit that no release has. Then the release before it would be the wrong one.

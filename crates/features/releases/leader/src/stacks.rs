@@ -98,12 +98,12 @@ pub fn note_removal(tx: &mut Tx, stack: &str) -> std::result::Result<(), TxError
     }
 }
 
-/// A client of 0.2.0 knows no record, and would mount empty directories in the place of the stack's volumes.
-pub fn refuse_old_client(view: &View, stack: &str) -> Result<()> {
+/// A request that ignores the stack's record would mount empty directories in the place of the stack's volumes.
+pub fn require_record(view: &View, stack: &str) -> Result<()> {
     let directory = stored(view, stack)?.and_then(|record| record.directory);
     if directory.is_some_and(|own| own.files == Files::Copy && !own.written.is_empty()) {
         return Err(ControlError::Invalid(format!(
-            "stack {stack} has a directory of its own, which this client does not know: upgrade it"
+            "stack {stack} has a directory of its own, which this request does not name: deploy it with a current `skep stack deploy`"
         )));
     }
     Ok(())

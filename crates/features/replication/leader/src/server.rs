@@ -47,9 +47,6 @@ impl copies_server::Copies for CopiesServer {
         let node = caller_of(&request)?.node_id;
         let hello: Hello = decode(request.get_ref())?;
         let ended = self.sessions.check(&node, &hello.session_id)?;
-        if !hello.sends_inventory && copies.is_restored(&node) {
-            copies.take_inventory(&node, None).await?;
-        }
         let mut assignments = copies.assignments.subscribe();
         let own = assignments_for(&assignments.borrow(), &node).volumes;
         let mut heard = copies.heard.lock();

@@ -3,14 +3,17 @@
 use http::{Method, StatusCode};
 use skep_api::{ApiError, Call, Daemon, Feature, Response, Result, Role, Route, Setup, call};
 use skep_client::upgrade::Status;
-use skep_objects::ErrorKind;
 use skep_objects::api::route::AuditInput;
+use skep_objects::{ErrorKind, data_format};
+use skep_store::records::formats::DataFormat;
 use tokio_util::io::ReaderStream;
 
 use crate::problems::UpgradeProblems;
 use crate::upgrader::{UpgradeError, Upgrader};
 
 const CHUNK_BYTES: usize = 256 << 10;
+/// Each data format, and the first supported version that reads it.
+const FIRST_READERS: [(u32, &str); data_format::NEWEST as usize] = [(1, "0.3.0"), (2, "0.4.0")];
 const OPERATION: &str = "swarm upgrade";
 
 #[derive(Clone, Copy)]
@@ -22,9 +25,8 @@ enum Step {
     Confirm,
     Discard,
     ForgetResult,
-    /// Only for the audit log, like the next. The client drives an upgrade, so only it knows how that goes.
+    /// Only for the audit log. The client drives an upgrade, so only it knows how that goes.
     ReportFailure,
-    ReportProgress,
 }
 
 macro_rules! step {
@@ -52,7 +54,6 @@ const ROUTES: &[Route] = &[
     step!("DELETE system/upgrade", Discard),
     step!("DELETE system/upgrade/result", ForgetResult),
     step!("POST system/upgrade/failure", ReportFailure),
-    step!("POST system/upgrade/step", ReportProgress),
 ];
 
 #[derive(Debug)]
@@ -71,8 +72,8 @@ impl Feature for UpgradeFeature {
 
 impl Step {
     fn text(self, request: &AuditInput<'_>) -> String {
-        let [digest, name, node, reason, event] =
-            ["digest", "name", "node", "reason", "event"].map(|it| request.get(it));
+        let [digest, name, node, reason] =
+            ["digest", "name", "node", "reason"].map(|it| request.get(it));
         match self {
             Self::Receive => format!("uploaded the file {digest:.64} for an upgrade"),
             Self::Send => format!("sent the file {digest:.64} to the node {name:.64} ({node:.64})"),
@@ -85,7 +86,6 @@ impl Step {
             Self::Discard => "removed the files of an upgrade".to_owned(),
             Self::ForgetResult => "cleared the report of a failed upgrade".to_owned(),
             Self::ReportFailure => format!("reported a stopped upgrade: {reason:.500}"),
-            Self::ReportProgress => format!("reported a step of an upgrade: {event:.500}"),
         }
     }
 
@@ -96,7 +96,7 @@ impl Step {
         );
         call.audit(match self {
             // They name their nodes themselves.
-            Self::Send | Self::ReportFailure | Self::ReportProgress => what,
+            Self::Send | Self::ReportFailure => what,
             _ => format!("{what} on the node {}", host.nodename().to_string_lossy()),
         });
         let upgrader = call.api.state::<Upgrader>()?;
@@ -104,7 +104,7 @@ impl Step {
         match (self, refusal(&call.api)) {
             (Self::Discard, _) => upgrader.discard().await?,
             (Self::ForgetResult, _) => upgrader.forget_result().await?,
-            (Self::ReportFailure | Self::ReportProgress, _) => {}
+            (Self::ReportFailure, _) => {}
             (_, Some(refusal)) => return Err(ApiError::new(ErrorKind::NotAllowed, refusal)),
             (Self::Receive, _) => upgrader.receive(&digest, call.into_reader()).await?,
             (Self::Send, _) => {
@@ -116,7 +116,10 @@ impl Step {
                 let path = format!("/system/upgrade/file?digest={digest}");
                 node.send(Method::PUT, &path, &[], body).await?;
             }
-            (Self::Stage, _) => return call::ok(&upgrader.stage(&digest).await?),
+            (Self::Stage, _) => {
+                let oldest = oldest_version(&call.api)?;
+                return call::ok(&upgrader.stage(&digest, oldest).await?);
+            }
             (Self::Install, _) => {
                 let timeout = call.query.strict("timeout")?;
                 let timeout = timeout.ok_or_else(|| ApiError::invalid("timeout is required"))?;
@@ -132,6 +135,20 @@ async fn status(call: Call) -> Result<Response> {
     let refusal = refusal(&call.api).unwrap_or_default().to_owned();
     let status = call.api.state::<Upgrader>()?.status().await?;
     call::ok(&Status { refusal, ..status })
+}
+
+/// The oldest program that this node may get. A manager's has to read the store.
+fn oldest_version(api: &Daemon) -> Result<&'static str> {
+    let is_manager = api.swarm.control().is_ok();
+    let format = if is_manager {
+        DataFormat::of(&api.swarm.view()?)
+    } else {
+        data_format::OLDEST
+    };
+    let mut readers = FIRST_READERS.into_iter();
+    let reader = readers.find_map(|(read, version)| (read == format).then_some(version));
+    // Only a newer program than this one can have stored another format.
+    Ok(reader.unwrap_or(env!("CARGO_PKG_VERSION")))
 }
 
 fn refusal(api: &Daemon) -> Option<&'static str> {

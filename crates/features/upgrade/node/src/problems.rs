@@ -1,10 +1,10 @@
-//! Reports a running upgrade, the node that it restarts, and the failures of nodes that cannot report them.
+//! Reports a running upgrade, and the node that it restarts.
 
 use std::time::Duration;
 
 use skep_manager::{Diagnostics, LeaderService, ReadHooks, WriteHooks};
 use skep_objects::problems::{Problem, upgrade};
-use skep_objects::{UPGRADE_FAILURE_LABEL, UPGRADE_NODE_LABEL, UPGRADE_PROGRESS_LABEL};
+use skep_objects::{UPGRADE_NODE_LABEL, UPGRADE_PROGRESS_LABEL};
 use skep_objects::{labels::UPGRADE_LOCK, swarmkit::Config, timestamp::system_time};
 use skep_store::View;
 
@@ -28,15 +28,8 @@ impl ReadHooks for UpgradeProblems {}
 
 impl Diagnostics for UpgradeProblems {
     fn problems(&self, view: &View) -> Vec<Problem> {
-        let failures = view.nodes().filter_map(|node| {
-            let labels = &node.spec.as_ref()?.annotations.as_ref()?.labels;
-            let reason = labels.get(UPGRADE_FAILURE_LABEL)?;
-            let name = &node.description.as_ref()?.hostname;
-            Some(upgrade::of_node(&node.id, name, reason))
-        });
         let lock = upgrade_lock_label(view, UPGRADE_PROGRESS_LABEL);
-        let lock = lock.map(|(progress, age)| upgrade::of_lock(progress, age));
-        failures.chain(lock).collect()
+        Vec::from_iter(lock.map(|(progress, age)| upgrade::of_lock(progress, age)))
     }
 }
 

@@ -147,9 +147,11 @@ impl Upgrader {
     }
 
     /// Checks a received file, and puts its program beside the running one. Returns that program's digest.
-    pub async fn stage(&self, digest: &str) -> Result<String> {
+    pub async fn stage(&self, digest: &str, oldest_version: &str) -> Result<String> {
         self.path_of(digest)?;
-        let program = self.run(&["stage", digest], Stdio::piped).await?;
+        let program = self
+            .run(&["stage", digest, oldest_version], Stdio::piped)
+            .await?;
         *self.staged.lock() = Some(program.clone());
         Ok(program)
     }

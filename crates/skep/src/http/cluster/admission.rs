@@ -18,6 +18,12 @@ pub async fn admit(
     mut current: Option<proto::Service>,
 ) -> Result<ServiceChange> {
     let (api, manager) = (call.api.clone(), call.api.manager()?);
+    let own = api.swarm.node_id().unwrap_or_default();
+    if let Ok(view) = api.swarm.view()
+        && let Some(refusal) = skep_manager::outdated_refusal(&view, &own)
+    {
+        return Err(ApiError::invalid(refusal));
+    }
     let label_warnings = label_warnings::of(Kind::Service, &body);
     version::services::drop_newer(call.version, &mut body);
     let mut spec = to_spec(body)?;

@@ -3,7 +3,6 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use skep_objects::capabilities::Capability;
 use skep_objects::swarmkit::task_status::RuntimeStatus;
 use skep_objects::swarmkit::{Task, TaskState};
 use skep_store::StoreObject as _;
@@ -58,11 +57,8 @@ pub async fn to_service(call: Call, id: &str) -> Result<Response> {
             Err(_) => "that node does not answer".to_owned(),
         };
         let view = call.api.swarm.view()?;
-        let cause = match view
-            .node(node)
-            .is_some_and(|it| it.lacks(Capability::Operations))
-        {
-            true => "that node needs a newer skep",
+        let cause = match view.node(node).is_some_and(|node| node.runs_dockerd()) {
+            true => "that node runs dockerd",
             false => &cause,
         };
         let description = view.node(node).and_then(|it| it.description.as_ref());

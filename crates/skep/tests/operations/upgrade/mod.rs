@@ -1,5 +1,6 @@
 //! `swarm upgrade`, on nodes without a service manager.
 
+mod data_format;
 mod previous_release;
 mod synchronous;
 
@@ -207,25 +208,11 @@ fn failures_stay_in_the_doctor_and_the_audit_log(host: &Host) {
         .unwrap();
     assert_eq!(status.json()["Outcome"]["Phase"], "rolled-back");
     await_text(host, "skep swarm doctor", "was rolled back");
-    // What the command stores for a node that it upgrades over SSH.
-    sh(
-        host,
-        "skep node update --label-add skep.upgrade.failure=exited --label-add zone=a host2",
-    )
-    .ok();
-    await_text(
-        host,
-        "skep swarm doctor",
-        "The upgrade of host2 has failed: exited",
-    );
-    host.api("POST", "/system/upgrade/step?event=over+SSH", None)
-        .unwrap();
     let audit = host.api("GET", "/system/audit", None).unwrap().text();
     for event in [
         "stopped upgrade: host4: rolled back, because the new daemon exited",
         "stopped upgrade: host1: text: the file is neither a program nor",
         "which --sha256 does not name",
-        "a step of an upgrade: over SSH",
         "for an upgrade on the node host5",
     ] {
         assert_has(&audit, event);
@@ -233,8 +220,8 @@ fn failures_stay_in_the_doctor_and_the_audit_log(host: &Host) {
 }
 
 fn success_clears_failures_and_is_audited_once_for_each_node(host: &Host) {
-    let labels = "skep node inspect -f {{.Spec.Labels}} host2";
-    assert_eq!(sh(host, labels).ok(), "map[zone:a]");
+    let doctor = sh(host, "skep swarm doctor").stdout;
+    assert!(!doctor.contains("was rolled back"), "{doctor}");
     let confirmed = r#"grep -v '"failed' ../host1/data/dashboard-audit.log | grep -o '"confirmed the[^"]*' | sed 's/.* //' | sort | xargs"#;
     assert_eq!(sh(host, confirmed).ok(), "host1 host2 host3 host4");
 }

@@ -15,7 +15,7 @@ use crate::released::features::{PASSWORD, flags};
 use crate::released::record::{add_user, push};
 
 /// `cargo xtask full` builds it.
-const OLD: &str = concat!(
+pub(super) const OLD: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
     "/../../target/e76a3f7f/target/x86_64-unknown-linux-gnu/debug/skep"
 );

@@ -141,7 +141,10 @@ impl Sessions {
             &*self.engine,
             &self.supervisor,
         );
-        let services = self.run_services(&session, addr.is_some());
+        let services = self.services.run_session(ManagerSession {
+            channel: session.channel(),
+            id: session.id().to_owned(),
+        });
         let run = session.run(
             &self.worker,
             &self.services,
@@ -167,20 +170,6 @@ impl Sessions {
             () = Box::pin(self.reach_any(better)) => SessionError::DescriptionChanged,
             () = self.machine_changed() => SessionError::DescriptionChanged,
         }
-    }
-
-    fn run_services(
-        &self,
-        session: &Session,
-        is_remote: bool,
-    ) -> impl Future<Output = std::convert::Infallible> + use<'_> {
-        let dialer = self.local.borrow().clone().filter(|_| is_remote);
-        let local = dialer.and_then(|it| skep_rpc::connect_local(&it).ok());
-        let session = ManagerSession {
-            channel: session.channel(),
-            id: session.id().to_owned(),
-        };
-        self.services.run_session(session, local)
     }
 
     /// Returns once one of these managers accepts a connection. Until then, the current session is better than none.

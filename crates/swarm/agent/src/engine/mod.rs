@@ -17,6 +17,7 @@ pub(crate) mod sockets;
 mod volumes;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::sync::{Arc, Weak};
 
 use parking_lot::{Mutex, MutexGuard};
@@ -29,7 +30,7 @@ use skep_objects::skep_v1::{EndpointsMessage, NetworkEndpoints};
 use skep_objects::swarmkit::node_spec::Availability;
 use skep_objects::swarmkit::task_spec::Runtime;
 use skep_objects::swarmkit::{EncryptionKey, Node, NodeDescription, Task};
-use skep_objects::{DATA_PATH_LABEL, SOURCE_ADDRS_LABEL};
+use skep_objects::{DATA_PATH_LABEL, SOURCE_ADDRS_LABEL, UPGRADE_PENDING_LABEL};
 use skep_supervisor::Supervisor;
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard, watch};
 use tracing::{debug, warn};
@@ -52,6 +53,8 @@ pub struct EngineExecutorConfig {
     pub extras: AllowedExtras,
     /// Lists each paused task as a degraded background service.
     pub supervisor: Supervisor,
+    /// Whether the daemon with this data root can still be rolled back to its previous program.
+    pub is_upgrade_pending: Option<fn(&Path) -> bool>,
 }
 
 /// An [`Executor`] that uses an [`Engine`]. Clones are cheap.
@@ -67,6 +70,7 @@ struct Host {
     puller: Puller,
     extras: AllowedExtras,
     supervisor: Supervisor,
+    is_upgrade_pending: Option<fn(&Path) -> bool>,
     volumes: NodeVolumes,
     volume_tasks: Arc<VolumeTasks>,
     removed_writers: RemovedWriters,
@@ -101,6 +105,7 @@ impl EngineExecutor {
             puller: Puller::new(images, config.prefer_local_images),
             extras: config.extras,
             supervisor: config.supervisor,
+            is_upgrade_pending: config.is_upgrade_pending,
             live: Mutex::default(),
             busy_tasks: watch::Sender::default(),
             plugin_tasks: Mutex::default(),
@@ -185,7 +190,7 @@ fn report_source_addresses(description: &mut NodeDescription) {
             engine.labels.insert(SOURCE_ADDRS_LABEL.to_owned(), list);
         }
         Err(error) => {
-            warn!(%error, "reading this host's addresses failed: other nodes accept VXLAN from every address");
+            warn!(%error, "reading this host's addresses failed: other nodes accept its VXLAN only from its data path address");
         }
     }
 }
@@ -199,6 +204,16 @@ impl Executor for EngineExecutor {
         if let (Some(engine), Some(obstacle)) = (&mut description.engine, obstacle) {
             let label = skep_lease::OBSTACLE_LABEL.to_owned();
             engine.labels.insert(label, obstacle);
+        }
+        let data_root = &self.host.engine.config().data_root;
+        if let Some(engine) = &mut description.engine
+            && self
+                .host
+                .is_upgrade_pending
+                .is_some_and(|check| check(data_root))
+        {
+            let label = UPGRADE_PENDING_LABEL.to_owned();
+            engine.labels.insert(label, true.to_string());
         }
         report_source_addresses(&mut description);
         description

@@ -4,7 +4,6 @@
 
 use std::collections::BTreeSet;
 
-use skep_objects::capabilities::Capability;
 use skep_objects::swarmkit::{Network, Node};
 use skep_store::{TxError, View};
 
@@ -53,11 +52,11 @@ pub fn may_grow(network: &Network, view: &View) -> bool {
     is_overlay(network) && !needs_plugins(network) && (!is_chosen || is_seeded)
 }
 
-/// The nodes that would not reach an added subnet: dockerd, and earlier releases.
+/// The nodes that would not reach an added subnet, because they run dockerd.
 pub fn nodes_against_growth(view: &View) -> impl Iterator<Item = &Node> {
     view.nodes()
         .map(|node| &**node)
-        .filter(|node| node.lacks(Capability::AddedSubnets))
+        .filter(|node| node.runs_dockerd())
 }
 
 /// All IPv4 subnets of a network that has grown. Empty for others.

@@ -8,13 +8,14 @@ use std::collections::BTreeSet;
 use std::time::SystemTime;
 
 use prost::Message;
-use skep_objects::ErrorKind;
 use skep_objects::recovery::LostNode;
 use skep_objects::swarmkit::{
     BlacklistedCertificate, Cluster, Node, NodeRole, StoreSnapshot, Task, TaskState,
 };
 use skep_objects::timestamp::timestamp;
+use skep_objects::{ErrorKind, data_format};
 use skep_store::records::NamedRecord as _;
+use skep_store::records::formats::DataFormat;
 use skep_store::{Store, StoreObject, Tx, TxError, UpdateError, View};
 
 use crate::ca::expiry::certificate_expiry;
@@ -38,6 +39,9 @@ pub enum RestoreError {
          manager's certificate cannot be issued without it"
     )]
     NoSigningKey,
+    /// This program would not read all of its records.
+    #[error("backup has data format {0}, which needs a newer version of skep")]
+    NewerFormat(u32),
     /// The store refuses the objects.
     #[error("write the backup's objects: {0}")]
     Write(String),
@@ -47,7 +51,9 @@ impl RestoreError {
     /// The sort of failure.
     pub fn kind(&self) -> ErrorKind {
         match self {
-            Self::NoCluster | Self::NoSigningKey => ErrorKind::InvalidArgument,
+            Self::NoCluster | Self::NoSigningKey | Self::NewerFormat(_) => {
+                ErrorKind::InvalidArgument
+            }
             Self::Write(_) => ErrorKind::Internal,
         }
     }
@@ -77,6 +83,10 @@ impl Restoration {
 
     /// Removes the old managers from the snapshot, and the `lost` nodes, which are to be replaced.
     pub fn prepare(mut snapshot: StoreSnapshot, lost: Vec<LostNode>) -> Result<Self, RestoreError> {
+        let format = DataFormat::among(&snapshot.resources);
+        if format > data_format::NEWEST {
+            return Err(RestoreError::NewerFormat(format));
+        }
         let cluster = snapshot
             .clusters
             .first_mut()

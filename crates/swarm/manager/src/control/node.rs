@@ -20,6 +20,7 @@ use super::{
     members::{Member, Members},
     replicated_volume,
 };
+use crate::manager_programs;
 use crate::{ca::expiry::certificate_expiry, service::LeaderServices};
 
 type Answer<T> = Result<T, ControlError>;
@@ -75,6 +76,7 @@ pub fn update(
         may_demote(tx, members, &node)?;
     }
     if was == NodeRole::Worker && spec.desired_role() == NodeRole::Manager {
+        manager_programs::check_promotion(tx, &node)?;
         for feature in features.iter() {
             feature.check_promotion(tx, &node.id)?;
         }

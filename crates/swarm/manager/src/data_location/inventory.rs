@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
-use skep_objects::capabilities::Capability;
 use skep_objects::ids::new_id;
 use skep_objects::local_data::storage::Storage;
 use skep_objects::swarmkit::Node;
@@ -147,8 +146,7 @@ impl Inventory {
 
     /// Whether the node is still to report its volumes.
     pub fn is_due(view: &View, node: &Node) -> Read<bool> {
-        Ok(node.supports(Capability::LocalData)
-            && Self::of(view, &node.id)?.is_none_or(|it| it.is_outdated))
+        Ok(node.runs_skep() && Self::of(view, &node.id)?.is_none_or(|it| it.is_outdated))
     }
 }
 
@@ -171,7 +169,7 @@ impl PathSearch {
     #[must_use]
     pub fn new(view: &View, path: &str, now: i64) -> Self {
         let nodes = view.nodes();
-        let able = nodes.filter(|node| node.supports(Capability::LocalData));
+        let able = nodes.filter(|node| node.runs_skep());
         Self {
             id: new_id(),
             path: path.to_owned(),

@@ -3,6 +3,7 @@
 //!
 //! - [`sessions`]: which nodes have a session, and which are down. [`hosts`]: whether the host of a
 //!   silent node is there. [`known_hosts`]: the same after an election. [`clones`]: two hosts with one identity.
+//!   [`outdated`]: nodes whose skep is too old.
 //! - [`router`]: follows the store once for all nodes, and passes each event on to the streams of
 //!   the nodes concerned.
 //! - [`assignment_set`], [`assignments`]: a node's tasks and what they need.
@@ -18,6 +19,7 @@ pub mod hosts;
 pub mod known_hosts;
 pub mod limits;
 pub mod liveness;
+mod outdated;
 pub mod router;
 mod secret_drivers;
 pub mod server;
@@ -82,6 +84,7 @@ pub struct Dispatcher {
     sessions: Mutex<Sessions>,
     /// Signals that the earliest deadline of a session may have changed.
     rearm: Notify,
+    outdated_node_called: Notify,
     router: Router,
     cluster: watch::Sender<Arc<ClusterInfo>>,
     managers: watch::Receiver<Vec<WeightedPeer>>,
@@ -111,6 +114,7 @@ impl Dispatcher {
         let dispatcher = Arc::new(Self {
             sessions: Mutex::new(sessions),
             rearm: Notify::new(),
+            outdated_node_called: Notify::new(),
             router: Router::new(view.clone()),
             cluster: watch::Sender::new(Arc::new(ClusterInfo::of(
                 view.the_cluster().map(|c| &**c),
@@ -140,6 +144,9 @@ impl Dispatcher {
             stop.clone()
                 .run_until_cancelled_owned(statuses::run(dispatcher.clone())),
         ));
+        tasks.spawn(boxed(stop.clone().run_until_cancelled_owned(
+            outdated::probe_hosts(dispatcher.clone()),
+        )));
         if let Some(known) = takeover {
             let probes = known_hosts::probe_all(dispatcher.clone(), known);
             tasks.spawn(boxed(stop.clone().run_until_cancelled_owned(probes)));

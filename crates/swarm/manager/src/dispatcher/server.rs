@@ -5,7 +5,6 @@ use std::{pin::Pin, sync::Arc};
 use futures::Stream;
 use skep_async::boxed;
 use skep_objects::{
-    capabilities::Capability,
     skep_v1::TunnelMode,
     swarmkit::{
         AssignmentsMessage, AssignmentsRequest, HeartbeatRequest, HeartbeatResponse,
@@ -77,13 +76,14 @@ impl Dispatcher {
         self.refuse_clone(stored, address, offered)?;
         if let Some(description) = &description {
             check_description(description)?;
-            if !description.supports(Capability::Encryption)
-                && self.tunnel_mode() != TunnelMode::Off
-            {
+            if description.runs_dockerd() && self.tunnel_mode() != TunnelMode::Off {
                 return Err(Status::failed_precondition(UNSUPPORTED_NODE));
             }
             if stored.description.as_ref() != Some(description) {
                 self.sessions().admit_description(node, Instant::now())?;
+            }
+            if description.is_outdated() {
+                return Err(self.refuse_outdated(node, address, description).await);
             }
         }
         let session = self.sessions().register(node, offered, Instant::now())?;

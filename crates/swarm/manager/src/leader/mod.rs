@@ -1,5 +1,6 @@
 //! The parts of the control plane that run only on the leader. They start and stop together.
 
+mod data_format;
 pub mod forced;
 pub mod keys;
 pub mod roles;
@@ -119,6 +120,7 @@ impl Leader {
             stop.clone(),
         )));
         tasks.spawn(boxed(reconcile::run(store.clone(), stop.clone())));
+        tasks.spawn(boxed(data_format::run(store.clone(), stop.clone())));
         tasks.spawn(boxed(keys::run(store.clone(), stop.clone())));
         tasks.spawn(boxed(roles::run(store.clone(), quorum, stop.clone())));
         tasks.spawn(boxed(network_plugins::run(

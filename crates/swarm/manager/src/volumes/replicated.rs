@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use skep_lease::{DRIVER, Member, OBSTACLE_LABEL, ReplicaSet, VolumeRecord as _, replica_set};
-use skep_objects::capabilities::Capability;
 use skep_objects::swarmkit::{Mount, Node, Service, Volume, mount, node_status};
 use skep_store::{StoreObject as _, Tx, TxError, View};
 
@@ -133,14 +132,14 @@ pub fn architectures_for(view: &View, copies: u8) -> Result<Vec<String>, String>
     ))
 }
 
-/// Refuses the option `sync` unless every node that may get the volume supports it. An earlier release would ignore the change.
+/// Refuses the option `sync` unless every node that may get the volume supports it.
 pub fn check_sync(view: &View) -> Result<(), String> {
     match view
         .nodes()
-        .find(|it| blocker(it).is_none() && it.lacks(Capability::SyncVolumes))
+        .find(|it| blocker(it).is_none() && it.lacks_sync_volumes())
     {
         Some(node) => Err(format!(
-            "{} does not support the option sync: upgrade it, or provide /dev/fuse and restart its daemon",
+            "{} does not support the option sync: provide /dev/fuse and restart its daemon",
             host(node)
         )),
         None => Ok(()),

@@ -18,7 +18,6 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use skep_objects::capabilities::Capability;
 use skep_objects::problems::{CHECKS, Problem};
 use skep_objects::skep_v1::{ExamineRequest, ExamineResponse};
 use skep_objects::swarmkit::{GetServiceRequest, HealthCheckRequest, Node, NodeRole, Peer, Task};
@@ -236,7 +235,7 @@ fn examined(nodes: &[Node], tasks: &[Task], examined: &ExamineResponse) -> Vec<F
         node.map_or_else(|| id.to_owned(), cluster::name)
     };
     found.extend(node_paths::examine(examined, &name));
-    let missing = unseen(nodes, examined).filter(|it| it.supports(Capability::Operations));
+    let missing = unseen(nodes, examined).filter(|node| node.runs_skep());
     found.extend(missing.filter_map(data_path_of).map(|(name, _)| {
         Finding::warning(
             "nodes",

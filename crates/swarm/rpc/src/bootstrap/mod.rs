@@ -1,19 +1,21 @@
 //! How a node gets its certificates. It checks the root bundle against the token's digest, and
 //! requests the first certificate with the token. With that certificate it requests later ones.
 
+mod outdated;
 mod unlock_key;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use skep_async::Backoff;
-use skep_objects::ErrorKind;
+use skep_objects::capabilities::OUTDATED;
 use skep_objects::swarmkit::issuance_status::State as Issuance;
 use skep_objects::swarmkit::node_spec::Availability;
 use skep_objects::swarmkit::{
     GetRootCaCertificateRequest, IssueNodeCertificateRequest, NodeCertificateStatusRequest,
     NodeCertificateStatusResponse,
 };
+use skep_objects::{ErrorKind, data_format, encryption};
 use time::OffsetDateTime;
 use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
@@ -49,6 +51,9 @@ pub enum BootstrapError {
     /// The manager refuses.
     #[error("{}", rpc_text(.0))]
     Rpc(Status),
+    /// The manager's program is too old.
+    #[error("the manager at {0} cannot be joined, because {OUTDATED}")]
+    Outdated(String),
     /// The CA did not issue the certificate.
     #[error("certificate was not issued: {0}")]
     Refused(String),
@@ -94,6 +99,7 @@ impl BootstrapError {
             Self::Rpc(status) if status.code() == Code::InvalidArgument => {
                 ErrorKind::InvalidArgument
             }
+            Self::Outdated(_) => ErrorKind::InvalidArgument,
             _ => ErrorKind::Internal,
         }
     }
@@ -161,6 +167,10 @@ pub async fn request_certificate(
 ) -> Result<IssuedCertificate, BootstrapError> {
     let config = Arc::new(tls::anonymous_client_config(roots)?);
     let channel = client::connect_with(addr, SAN_CA, config, DIAL_TIMEOUT).await?;
+    let is_outdated = outdated::is_outdated_manager(&channel).await;
+    if is_outdated.map_err(BootstrapError::Rpc)? {
+        return Err(BootstrapError::Outdated(addr.to_owned()));
+    }
     let key = NodeKey::generate()?;
     let csr = key.csr()?;
     let request = IssueNodeCertificateRequest {
@@ -203,9 +213,9 @@ async fn issue_certificate(
     let mut client = NodeCaClient::new(channel);
     let mut request = with_deadline(request);
     let supported = tonic::metadata::MetadataValue::from_static("true");
-    request
-        .metadata_mut()
-        .insert(skep_objects::encryption::JOIN_METADATA, supported);
+    let metadata = request.metadata_mut();
+    metadata.insert(encryption::JOIN_METADATA, supported);
+    metadata.insert(data_format::JOIN_METADATA, data_format::NEWEST.into());
     let answer = client
         .issue_node_certificate(request)
         .await

@@ -4,16 +4,19 @@
 //! decoded, or has a newer version, is an error: it is never taken for missing, overwritten or removed.
 
 mod encoding;
+pub mod formats;
 mod protobuf;
 
 use std::sync::Arc;
 
 use prost_types::Timestamp;
+use skep_objects::data_format;
 pub use skep_objects::records::UnreadableRecord;
 use skep_objects::records::{check_version, stored_version};
 use skep_objects::swarmkit::{Annotations, Extension, Resource, StoreSnapshot};
 
 pub use self::encoding::{Content, Empty, Encoding, Json};
+use self::formats::{DataFormat, Shape};
 pub use self::protobuf::Protobuf;
 use crate::{Event, Object, StoreObject as _, Tx, TxError, View};
 
@@ -24,8 +27,11 @@ const VERSION: &str = "version";
 pub trait Record: Sized {
     /// The kind of its resources.
     const KIND: &str;
-    /// Raise it for a change that an older manager must not read. The encoding has to read all earlier versions.
-    const VERSION: u32 = 1;
+    /// The changes that an older manager must not read, oldest first. They are defined in [`formats`].
+    const SHAPES: &[Shape] = &[];
+    /// The newest version that this program reads.
+    #[expect(clippy::cast_possible_truncation, reason = "a kind has a few shapes")]
+    const VERSION: u32 = 1 + Self::SHAPES.len() as u32;
     /// The format of the stored content.
     type Encoding: Encoding<Self>;
 
@@ -72,12 +78,13 @@ pub trait Record: Sized {
 
     /// Changes the records of this kind in a backup, and keeps those for which `keep` is true. Unreadable ones stay.
     fn retain_in(snapshot: &mut StoreSnapshot, mut keep: impl FnMut(&mut Self) -> bool) {
+        let format = DataFormat::among(&snapshot.resources);
         snapshot.resources.retain_mut(|stored| {
             let Some(Ok(mut record)) = (stored.kind == Self::KIND).then(|| decode(stored)) else {
                 return true;
             };
             let is_kept = keep(&mut record);
-            if let Ok(changed) = encode(&record, stored.name(), Some(stored)) {
+            if let Ok(changed) = encode(&record, stored.name(), Some(stored), format) {
                 *stored = changed;
             }
             is_kept
@@ -107,7 +114,18 @@ pub trait Record: Sized {
     /// Stores the record under this name, unless it is unchanged.
     fn put_as(&self, tx: &mut Tx, name: &str) -> Result<(), TxError> {
         let stored = find::<Self>(tx, name).cloned();
-        let resource = encode(self, name, stored.as_deref())?;
+        let format = match Self::SHAPES {
+            [] => data_format::OLDEST,
+            _ => DataFormat::of(tx),
+        };
+        let encoded = encode(self, name, stored.as_deref(), format);
+        if let (Err(TxError::NeedsFormat { what, .. }), Some(newest)) =
+            (&encoded, Self::SHAPES.last())
+        {
+            // This refusal also names the manager.
+            DataFormat::require(tx, newest.format, what)?;
+        }
+        let resource = encoded?;
         match stored {
             Some(stored) if *stored == resource => Ok(()),
             Some(_) => tx.update_resource(resource).map(drop),
@@ -178,26 +196,42 @@ pub fn extension<T: Record>() -> Extension {
 
 /// The record in a resource of its kind.
 pub fn decode<T: Record>(resource: &Resource) -> Result<T, UnreadableRecord> {
-    let content = content(resource);
-    let version = content.labels.get(VERSION).map(String::as_str);
-    let decoded = check_version(version, T::VERSION).and_then(|()| T::Encoding::decode(&content));
-    decoded.map_err(|cause| UnreadableRecord {
-        name: resource.name().to_owned(),
-        cause,
-    })
+    Ok(load(resource)?.0)
 }
 
-/// The resource that replaces `stored`, or a new one without an id.
+/// Also returns the content, in its newest shape.
+fn load<T: Record>(resource: &Resource) -> Result<(T, Content), UnreadableRecord> {
+    let unreadable = |cause| UnreadableRecord {
+        name: resource.name().to_owned(),
+        cause,
+    };
+    let mut content = content(resource);
+    let stored = content.labels.remove(VERSION);
+    let version = check_version(stored.as_deref(), T::VERSION).map_err(unreadable)?;
+    formats::to_newest(&mut content, version, T::SHAPES).map_err(unreadable)?;
+    let record = T::Encoding::decode(&content).map_err(unreadable)?;
+    Ok((record, content))
+}
+
+/// The resource that replaces `stored`, or a new one without an id, for a store with this data format.
 pub fn encode<T: Record>(
     record: &T,
     name: &str,
     stored: Option<&Resource>,
-) -> Result<Resource, UnreadableRecord> {
-    stored.map(decode::<T>).transpose()?;
-    let mut content = stored.map(content).unwrap_or_default();
+    format: u32,
+) -> Result<Resource, TxError> {
+    let loaded = stored.map(load::<T>).transpose()?;
+    let mut content = loaded.map(|(_, content)| content).unwrap_or_default();
     T::Encoding::encode(record, &mut content);
-    let version = stored_version(T::VERSION).map(|it| (VERSION.to_owned(), it));
-    content.labels.extend(version);
+    let allowed = T::SHAPES.partition_point(|shape| shape.format <= format);
+    let too_new = &T::SHAPES[allowed..];
+    formats::take_back(&mut content, too_new).map_err(|cause| TxError::NeedsFormat {
+        what: format!("this change of {name}"),
+        cause,
+    })?;
+    let version = T::VERSION - u32::try_from(too_new.len()).unwrap_or(0);
+    let label = stored_version(version).map(|text| (VERSION.to_owned(), text));
+    content.labels.extend(label);
     Ok(Resource {
         annotations: Some(Annotations {
             labels: content.labels,

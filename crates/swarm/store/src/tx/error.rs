@@ -52,6 +52,14 @@ pub enum TxError {
     /// A record that cannot be decoded must stay as it is.
     #[error(transparent)]
     Unreadable(#[from] skep_objects::records::UnreadableRecord),
+    /// The change needs a shape of a record that not every manager reads yet.
+    #[error("{what} needs a finished upgrade of all managers: {cause}")]
+    NeedsFormat {
+        /// What was refused.
+        what: String,
+        /// What holds the format back.
+        cause: String,
+    },
 }
 
 impl TxError {
@@ -62,7 +70,7 @@ impl TxError {
             TxError::NotFound { .. } => ErrorKind::NotFound,
             TxError::OutOfSequence { .. } => ErrorKind::Conflict,
             TxError::UnknownResourceKind { .. } => ErrorKind::InvalidArgument,
-            TxError::Unreadable(_) => ErrorKind::Conflict,
+            TxError::Unreadable(_) | TxError::NeedsFormat { .. } => ErrorKind::Conflict,
         }
     }
 }

@@ -11,7 +11,7 @@ pub(super) async fn run(context: &Context) -> Result<(), CliError> {
     let events: Vec<NodeEvent> = match context.client.get("/history").await {
         Err(error) if cause_of(&error) == ErrorCause::NoRoute => {
             return Err(CliError::new(
-                "this manager keeps no history of nodes: upgrade it first",
+                "this manager runs dockerd, which keeps no history of nodes",
             ));
         }
         found => decode(found?)?,

@@ -159,7 +159,9 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
     request::<Value>(context, &path, Some(&json!(body)))
         .await
         .map_err(|error| match cause_of(&error) {
-            ErrorCause::NoRoute => CliError::new("this manager cannot move data: upgrade it first"),
+            ErrorCause::NoRoute => {
+                CliError::new("this manager runs dockerd, which cannot move data")
+            }
             _ => error,
         })?;
     if matches.flag("detach") {

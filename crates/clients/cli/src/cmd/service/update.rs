@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use skep_client::{escape, url};
 
-use super::create::{is_applied, not_updated, stored_auth, unpinned, warnings};
+use super::create::{stored_auth, unpinned, warnings};
 use super::progress::Rollback;
 use super::{progress, update_spec};
 use crate::cmd::objects::text;
@@ -48,7 +48,7 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
     } else {
         &[("registryAuthFrom", "spec")]
     };
-    let answer = send(
+    send(
         context,
         &service,
         &spec,
@@ -61,10 +61,6 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
         warning,
     )
     .await?;
-    // A daemon of an earlier release only warns.
-    if !is_applied(&answer) {
-        return Err(not_updated(name));
-    }
     println!("{name}");
     finish(
         context,

@@ -163,7 +163,7 @@ async fn await_container(context: &Context, job: &str) -> Result<Value, CliError
         };
         if begun.elapsed() >= timeout {
             let advice = if error.contains("scheduling constraints") {
-                "\nBesides the service's constraints, it needs the node of its local volumes, and cannot use nodes with dockerd or an older skep."
+                "\nBesides the service's constraints, it needs the node of its local volumes, and cannot use nodes with dockerd."
             } else {
                 ""
             };

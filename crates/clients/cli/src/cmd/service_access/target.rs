@@ -3,7 +3,6 @@
 use serde_json::{Value, json};
 use skep_client::{escape, url};
 use skep_objects::api::node::Node;
-use skep_objects::capabilities::Capability;
 
 use crate::cmd::objects::text;
 use crate::cmd::typed::get;
@@ -81,9 +80,9 @@ async fn reach(context: &Context, task: &Value) -> Result<Target, CliError> {
         "/containers/{}/json",
         escape(text(task, "/Status/ContainerStatus/ContainerID"))
     );
-    let is_current = !node.lacks(Capability::Operations);
+    let runs_skep = !node.runs_dockerd();
     let container = engine.client.get(&path).await.map_err(|error| {
-        let advice = if is_current {
+        let advice = if runs_skep {
             ""
         } else {
             "\nIf that node runs dockerd, use `docker exec` or `docker cp` there."
@@ -97,6 +96,6 @@ async fn reach(context: &Context, task: &Value) -> Result<Target, CliError> {
     Ok(Target {
         engine,
         container: text(&container, "/Name").trim_start_matches('/').to_owned(),
-        sends_end_frame: is_current,
+        sends_end_frame: runs_skep,
     })
 }

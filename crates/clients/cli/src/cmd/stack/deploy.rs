@@ -104,8 +104,12 @@ pub(super) async fn deploy_files(
     };
     if !matches.given("detach") && !matches.flag("quiet") && !is_dry && !matches.flag("atomic") {
         eprintln!(
-            "Since --detach=false was not specified, tasks will be created in the background.\nIn a future release, --detach=false will become the default."
+            "Since --detach=false was not specified, tasks will be created in the background."
         );
+        // Docker's announcement, which says nothing about skep.
+        if !crate::program::is_skep() {
+            eprintln!("In a future release, --detach=false will become the default.");
+        }
     }
     let mut stack = stack?;
     manager_only(context).await?;

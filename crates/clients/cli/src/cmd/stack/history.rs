@@ -2,19 +2,18 @@
 
 use serde_json::json;
 use skep_client::escape;
-use skep_objects::api::node::Node;
 use skep_objects::automation::{Attempt, Automation, FollowedImage, GitStatus};
-use skep_objects::capabilities::Capability;
 use skep_objects::ids::new_id;
 use skep_objects::release::{Release, RollbackRequest, State};
 
 use super::deployment::manager_only;
 use super::{checked_name, git, release};
+use crate::cmd::manager_support::explain_missing_route;
 use crate::cmd::origin;
 use crate::cmd::releases::Releases;
 use crate::cmd::typed::get;
 use crate::context::Context;
-use crate::error::{CliError, ErrorCause, cause_of};
+use crate::error::CliError;
 use crate::grammar::Matches;
 use crate::output::{local_text, of_unix, table};
 
@@ -208,34 +207,8 @@ pub(super) async fn rollback(context: &Context, matches: &Matches) -> Result<(),
         data: matches.flag("data"),
     };
     manager_only(context).await?;
-    if request.keep_secrets || request.notify {
-        let refusal = "--keep-secrets and --notify need a newer skep on all managers";
-        require(context, Capability::Stacks, refusal).await?;
-    }
-    if request.data {
-        require(
-            context,
-            Capability::Recovery,
-            "--data needs a newer skep on all managers",
-        )
-        .await?;
-    }
     let accepted = releases.post("rollback", &request).await.map_err(explain)?;
     release::follow(releases, accepted).await
-}
-
-/// An older manager would ignore the flag.
-pub(super) async fn require(
-    context: &Context,
-    capability: Capability,
-    refusal: &str,
-) -> Result<(), CliError> {
-    let nodes: Vec<Node> = get(&context.client, "/nodes").await?;
-    let is_older = |node: &Node| node.manager_status.is_some() && node.lacks(capability);
-    if nodes.iter().any(is_older) {
-        return Err(CliError::new(refusal));
-    }
-    Ok(())
 }
 
 fn release_number(matches: &Matches) -> Result<Option<u64>, CliError> {
@@ -247,8 +220,5 @@ fn release_number(matches: &Matches) -> Result<Option<u64>, CliError> {
 }
 
 fn explain(error: CliError) -> CliError {
-    match cause_of(&error) == ErrorCause::NoRoute {
-        true => CliError::new("this manager does not support releases of stacks: upgrade it first"),
-        false => error,
-    }
+    explain_missing_route("releases of stacks")(error)
 }

@@ -38,7 +38,7 @@ pub(super) async fn survey(
         Ok(survey) => Ok(Some(survey)),
         Err(error) if !is_unsupported(&error) => Err(CliError::new(error.reason())),
         Err(error) if request.files == Some(Files::Copy) => Err(CliError::new(format!(
-            "--files copy needs a newer skep on all nodes: {}",
+            "--files copy needs skep on all nodes: {}",
             error.reason()
         ))),
         Err(_) => Ok(None),

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures::future::try_join_all;
 use serde_json::Value;
 use skep_objects::api::task::Task;
-use skep_objects::capabilities::Capability;
 use skep_objects::go_duration::parse_with_days;
 use skep_objects::release::{
     Accepted, Dependencies, Options, ReleaseRequest, ServiceRequest, StackRequest,
@@ -72,17 +71,8 @@ pub(super) async fn check(
         .find_map(|(flag, is_given)| is_given.then_some(flag));
     if let Some(flag) = new_flag.filter(|_| project.record.is_none()) {
         return Err(CliError::new(format!(
-            "{flag} needs a newer skep on all managers"
+            "{flag} needs skep on all managers, not dockerd"
         )));
-    }
-    if options.expires_seconds.is_some() {
-        // An older manager would ignore the field.
-        super::history::require(
-            context,
-            Capability::Automation,
-            "--expires needs a newer skep on all managers",
-        )
-        .await?;
     }
     let services = stack.services.iter().map(|wanted| {
         let mut spec = wanted.clone();

@@ -13,7 +13,7 @@ pub(in crate::cmd) async fn switch(client: &Client, is_wanted: bool) -> Result<(
         .post("/swarm/encryption", &json!({"Enabled": is_wanted}))
         .await;
     switched.map(drop).map_err(|error| match error.status {
-        Some(404) => CliError::new("--encrypt needs a daemon of skep 0.3 or later"),
+        Some(404) => CliError::new("--encrypt needs skep, and this daemon is dockerd"),
         _ => error,
     })
 }

@@ -80,7 +80,7 @@ pub(super) async fn restart(
             complaint = format!("it cannot be unlocked: {}", error.reason());
             continue;
         }
-        let Ok(status) = node.status_of_any_release().await else {
+        let Ok(status) = node.status().await else {
             if healthy_since.take().is_some() {
                 NOT_CONNECTED.clone_into(&mut complaint);
             }

@@ -13,7 +13,7 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use skep_objects::go_duration;
 
-use self::audit::{AuditLog, SKIPPED_HEADING};
+use self::audit::SKIPPED_HEADING;
 use self::health::Limits;
 use self::lock::Lock;
 use self::node::Node;
@@ -54,14 +54,14 @@ async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
     {
         return Err(error);
     }
-    let (result, nodes) = match Plan::make(context, matches).await {
-        Ok(plan) => (upgrade_with_lock(context, &plan, limits).await, plan.nodes),
-        Err(error) => (Err(error), Vec::new()),
+    let result = match Plan::make(context, matches).await {
+        Ok(plan) => upgrade_with_lock(context, &plan, limits).await,
+        Err(error) => Err(error),
     };
     if let Err(error) = &result
         && limits.is_some()
     {
-        AuditLog::new(context, &nodes).failure(error).await;
+        audit::report_failure(context, error).await;
     }
     result
 }
@@ -101,10 +101,9 @@ async fn upgrade(
     plan: &Plan,
     limits: Option<Limits>,
 ) -> Result<(), CliError> {
-    let audit = AuditLog::new(context, &plan.nodes);
     let stop = super::stop_signal::listen()?.shared();
     let mut staged = tokio::select! {
-        staged = stage(context, &audit, plan) => staged,
+        staged = stage(context, plan) => staged,
         _ = stop.clone() => Err(CliError::new("interrupted")),
     }
     .map_err(|error| CliError::new(format!("{error}\nNo node was changed.")))?;
@@ -114,7 +113,7 @@ async fn upgrade(
         return Ok(());
     };
     for node in plan.nodes.iter().chain(&plan.skipped) {
-        node.forget_failure(context).await?;
+        node.forget_failure().await?;
     }
     for done in 0..total {
         let step = async {
@@ -122,12 +121,13 @@ async fn upgrade(
                 return Err(CliError::new("interrupted"));
             }
             let leader = health::leader_of_all_managers(context).await?;
-            staged.sort_by_key(|(node, _)| (node.id == leader, node.rank()));
+            // Workers go first, so that a broken program meets no manager.
+            staged.sort_by_key(|(node, _)| (node.id == leader, node.is_manager));
             let (node, digest) = staged.remove(0);
             let progress = format!("{}: restarting (node {} of {total})", node.name, done + 1);
             lock.set(&node.id, &progress).await?;
             health::report(&progress);
-            let mut restart = restart(context, &audit, node, &digest, limits).boxed();
+            let mut restart = health::restart(context, node, &digest, limits).boxed();
             tokio::select! {
                 result = &mut restart => return result,
                 _ = stop.clone() => health::report("Stopping after this node."),
@@ -144,53 +144,17 @@ async fn upgrade(
     Ok(())
 }
 
-async fn restart(
-    context: &Context,
-    audit: &AuditLog<'_>,
-    node: &Node,
-    digest: &str,
-    limits: Limits,
-) -> Result<(), CliError> {
-    audit
-        .step(
-            node,
-            &format!("started an upgrade to the program {digest}"),
-            true,
-        )
-        .await;
-    let result = health::restart(context, node, digest, limits).await;
-    match &result {
-        Ok(()) => audit.step(node, "finished the upgrade", true).await,
-        Err(error) if node.ssh.is_some() => {
-            let summary = audit::summary(error);
-            let reason = summary.trim_start_matches(&format!("{}: ", node.name));
-            if let Err(why) = node.set_failure_label(context, Some(reason)).await {
-                return Err(CliError::new(format!(
-                    "{error}\nThe doctor will not report this: {why}"
-                )));
-            }
-        }
-        Err(_) => {}
-    }
-    result
-}
-
 /// Returns the nodes that run another program, each with the digest of its new one.
 async fn stage<'a>(
     context: &Context,
-    audit: &AuditLog<'_>,
     Plan { files, nodes, .. }: &'a Plan,
 ) -> Result<Vec<(&'a Node, String)>, CliError> {
     for node in nodes {
         node.discard().await?;
     }
     let mut staged = Vec::new();
-    let digests: Vec<&str> = files.iter().map(|it| it.digest.as_str()).collect();
-    let event = format!("checked the file {} for an upgrade", digests.join(" and "));
     for node in nodes {
-        let result = node.stage_any(context, files).await;
-        audit.step(node, &event, result.is_ok()).await;
-        let (file, digest) = result?;
+        let (file, digest) = node.stage_any(context, files).await?;
         if digest == node.before.digest {
             println!("{}: up to date", node.name);
         } else {

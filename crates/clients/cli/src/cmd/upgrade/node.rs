@@ -1,21 +1,18 @@
-//! The steps of an upgrade on one node: through the managers, or over SSH for a release that lacks their routes.
+//! The steps of an upgrade on one node, which it reaches through the managers.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use http::Method;
-use skep_client::upgrade::{DIRECTORY, Outcome, Phase, SCRIPT, Status, digest_of};
+use skep_client::upgrade::{Phase, Status, digest_of};
 use skep_client::{Client, streamed};
-use skep_objects::UPGRADE_FAILURE_LABEL;
 use skep_objects::api::system::Info;
 use tokio::sync::OnceCell;
 use tokio_util::io::ReaderStream;
 
 use super::autolock::Unlocker;
 use super::requests::{eventually, is_transient, timed, within};
-use crate::cmd::servers::Server;
 use crate::cmd::typed::{decode, get};
-use crate::cmd::versioned::Update;
 use crate::context::Context;
 use crate::error::{CliError, io_text};
 use crate::output::bytes_decimal;
@@ -39,14 +36,8 @@ pub(super) struct Node {
     pub is_manager: bool,
     pub engine: Client,
     pub before: Status,
-    pub ssh: Option<OverSsh>,
     /// For a manager of a swarm with autolock.
     pub unlocker: Option<Unlocker>,
-}
-
-pub(super) struct OverSsh {
-    pub server: Server,
-    pub data_root: String,
 }
 
 impl File {
@@ -101,68 +92,13 @@ impl File {
     }
 }
 
-impl OverSsh {
-    fn dir(&self) -> String {
-        format!("{}/{DIRECTORY}", self.data_root)
-    }
-
-    async fn store(&self, name: &str, file: &std::path::Path) -> Result<(), CliError> {
-        let script = r#"umask 077 && mkdir -p "$1" && cat >"$1/part" && mv "$1/part" "$1/$2""#;
-        self.server
-            .run(script, &[&self.dir(), name], Some(file))
-            .await
-            .map(drop)
-    }
-
-    async fn step(&self, name: &str, argument: &str) -> Result<String, CliError> {
-        let script = tempfile::NamedTempFile::new()?;
-        std::fs::write(&script, SCRIPT)?;
-        self.store("upgrade.sh", script.path()).await?;
-        // A daemon that the script starts by itself would belong to this SSH connection.
-        self.server
-            .run(
-                r#"SKEP_NEEDS_SYSTEMD=1 sh "$1/upgrade.sh" "$2" "$3""#,
-                &[&self.dir(), name, argument],
-                None,
-            )
-            .await
-    }
-}
-
 impl Node {
-    /// Workers go before managers, so that a broken program meets one of them first. Followers of be4ad317 go before
-    /// all, because they do not pass the reverse proxy's routes on to other nodes.
-    pub fn rank(&self) -> u8 {
-        match (self.is_manager, &self.ssh) {
-            (true, Some(_)) => 0,
-            (false, _) => 1,
-            (true, None) => 2,
-        }
-    }
-
     pub fn error(&self, text: &str) -> CliError {
         CliError::new(format!("{}: {text}", self.name))
     }
 
     pub async fn status(&self) -> Result<Status, CliError> {
         timed(status_of(&self.engine)).await
-    }
-
-    /// Also for a release that has only the script's state file.
-    pub async fn status_of_any_release(&self) -> Result<Status, CliError> {
-        match (self.status().await, &self.ssh) {
-            (Err(error), Some(ssh)) if error.is_not_found() => {
-                let state = ssh
-                    .server
-                    .run(r#"cat "$1/state" 2>/dev/null || true"#, &[&ssh.dir()], None)
-                    .await?;
-                Ok(Status {
-                    outcome: Outcome::parse(&state),
-                    ..Status::default()
-                })
-            }
-            (status, _) => status,
-        }
     }
 
     /// Stages the first file that the node accepts. Returns it with the digest of its program.
@@ -215,10 +151,6 @@ impl Node {
         if *digest == self.before.digest {
             return Ok(digest.clone());
         }
-        if let Some(ssh) = &self.ssh {
-            ssh.store(&format!("file-{digest}"), &file.path).await?;
-            return ssh.step("stage", digest).await;
-        }
         match file
             .relay
             .get_or_init(|| file.upload_to_manager(manager))
@@ -244,74 +176,34 @@ impl Node {
     }
 
     pub async fn install(&self, digest: &str, timeout: Duration) -> Result<(), CliError> {
-        let seconds = timeout.as_secs().to_string();
-        match &self.ssh {
-            Some(ssh) => ssh.step("install", &seconds).await.map(drop),
-            None => timed(self.engine.post_empty(&format!(
-                "/system/upgrade/install?timeout={seconds}&digest={digest}"
-            )))
-            .await
-            .map(drop),
-        }
+        let seconds = timeout.as_secs();
+        let path = format!("/system/upgrade/install?timeout={seconds}&digest={digest}");
+        timed(self.engine.post_empty(&path)).await.map(drop)
     }
 
     /// Removes the files of an upgrade. The result of a failure stays, for the doctor.
     pub async fn discard(&self) -> Result<(), CliError> {
-        self.remove("discard", "/system/upgrade").await
-    }
-
-    /// A release that is upgraded over SSH cannot report its own rollback to the doctor.
-    pub async fn set_failure_label(
-        &self,
-        context: &Context,
-        reason: Option<&str>,
-    ) -> Result<(), CliError> {
-        let path = format!("/nodes/{}", self.id);
-        eventually(|| async {
-            let node = context.client.get(&path).await?;
-            let mut spec = node["Spec"].clone();
-            if spec["Labels"][UPGRADE_FAILURE_LABEL].as_str() == reason {
-                return Ok(());
-            }
-            let mut labels = spec["Labels"].as_object().cloned().unwrap_or_default();
-            labels.remove(UPGRADE_FAILURE_LABEL);
-            labels.extend(reason.map(|it| (UPGRADE_FAILURE_LABEL.to_owned(), it.into())));
-            spec["Labels"] = labels.into();
-            Update::of(&path, &node)
-                .send(context, &spec)
-                .await
-                .map(drop)
-        })
-        .await
+        self.remove("/system/upgrade").await
     }
 
     /// Removes the result of an earlier upgrade that has failed.
-    pub async fn forget_failure(&self, context: &Context) -> Result<(), CliError> {
-        self.set_failure_label(context, None).await?;
-        let has_failed = matches!(
-            self.before.outcome.phase,
-            Phase::RolledBack | Phase::Interrupted
-        );
-        match has_failed || self.ssh.is_some() {
-            true => self.remove("forget", "/system/upgrade/result").await,
-            false => Ok(()),
+    pub async fn forget_failure(&self) -> Result<(), CliError> {
+        match self.before.outcome.phase {
+            Phase::RolledBack | Phase::Interrupted => self.remove("/system/upgrade/result").await,
+            Phase::Idle | Phase::Installing | Phase::Done => Ok(()),
         }
     }
 
-    async fn remove(&self, step: &str, path: &str) -> Result<(), CliError> {
-        let removed = match &self.ssh {
-            Some(ssh) => ssh.step(step, "").await.map(drop),
-            None => eventually(|| self.engine.delete(path)).await.map(drop),
-        };
-        match removed {
-            Err(error) if !error.is_not_found() => Err(self.error(error.reason())),
-            _ => Ok(()),
-        }
+    async fn remove(&self, path: &str) -> Result<(), CliError> {
+        let removed = eventually(|| self.engine.delete(path)).await;
+        removed
+            .map(drop)
+            .map_err(|error| self.error(error.reason()))
     }
 
     pub async fn clean_up(&self) {
         if self
-            .status_of_any_release()
+            .status()
             .await
             .is_ok_and(|it| it.outcome.phase != Phase::Installing)
         {

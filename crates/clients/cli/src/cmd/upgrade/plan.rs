@@ -3,11 +3,11 @@
 use skep_client::upgrade::{Phase, Status};
 use skep_client::{Client, Endpoint};
 use skep_objects::api::{node::Node as ApiNode, swarm::Swarm, swarm::UnlockKey, system::Info};
-use skep_objects::capabilities::Capability;
+use skep_objects::capabilities::OUTDATED;
 
 use super::autolock::Unlocker;
 use super::health::leader_of_all_managers;
-use super::node::{File, Node, OverSsh};
+use super::node::{File, Node};
 use super::requests::eventually;
 use crate::cmd::servers::Server;
 use crate::cmd::typed::get;
@@ -44,9 +44,10 @@ async fn nodes(context: &Context, ssh: &[String]) -> Result<(Vec<Node>, Vec<Node
         true => Some(get::<UnlockKey>(&context.client, "/swarm/unlockkey").await?),
         false => None,
     };
-    leader_of_all_managers(context).await?;
     let mut all: Vec<ApiNode> = get(&context.client, "/nodes").await?;
     all.sort_by(|a, b| crate::output::natural_cmp(name_of(a), name_of(b)));
+    refuse_outdated(&all)?;
+    leader_of_all_managers(context).await?;
     for (name, url) in ssh.iter().filter_map(|it| it.split_once('=')) {
         Server::new(url)?;
         if !all.iter().any(|it| name_of(it) == name || it.id == name) {
@@ -62,29 +63,14 @@ async fn nodes(context: &Context, ssh: &[String]) -> Result<(Vec<Node>, Vec<Node
             is_manager: object.is_manager(),
             engine: context.client.of_node(id),
             before: Status::default(),
-            ssh: None,
             unlocker: None,
         };
-        let status = match object.is_down() || object.lacks(Capability::Upgrade) {
-            true => node.status().await,
-            false => eventually(|| node.status()).await,
-        };
-        match status {
-            _ if object.is_down() => node.before.refusal = "it is down".to_owned(),
-            Ok(status) if status.outcome.phase == Phase::Installing => {
-                return Err(CliError::new(format!(
-                    "another upgrade is in progress on {}",
-                    node.name
-                )));
-            }
-            Ok(status) => node.before = status,
-            Err(error) if object.lacks(Capability::Upgrade) && error.is_not_found() => {
-                node.ssh = Some(over_ssh(context, object, ssh).await?)
-            }
-            Err(error) => {
-                node.before.refusal =
-                    format!("it runs dockerd, or does not answer: {}", error.reason())
-            }
+        node.before = status_before(&node, object).await;
+        if node.before.outcome.phase == Phase::Installing {
+            return Err(CliError::new(format!(
+                "another upgrade is in progress on {}",
+                node.name
+            )));
         }
         if node.before.refusal.is_empty() {
             if let Some(key) = unlock_key.as_ref().filter(|_| node.is_manager) {
@@ -106,16 +92,37 @@ fn name_of(node: &ApiNode) -> &str {
     &node.description.hostname
 }
 
-/// For a release without the routes of upgrades.
-async fn over_ssh(context: &Context, node: &ApiNode, ssh: &[String]) -> Result<OverSsh, CliError> {
-    let (server, info) = log_in(context, node, ssh, "its release is upgraded").await?;
-    if !info.live_restore_enabled {
-        return Err(server.error("its containers stop with its daemon (live-restore is false): drain it, and upgrade it by hand"));
+/// A node that is skipped has the reason as its refusal.
+async fn status_before(node: &Node, object: &ApiNode) -> Status {
+    let refusal = if object.is_down() {
+        "it is down".to_owned()
+    } else if object.runs_dockerd() {
+        "it runs dockerd".to_owned()
+    } else {
+        match eventually(|| node.status()).await {
+            Ok(status) => return status,
+            Err(error) => format!("it does not answer: {}", error.reason()),
+        }
+    };
+    Status {
+        refusal,
+        ..Status::default()
     }
-    Ok(OverSsh {
-        server,
-        data_root: info.docker_root_dir,
-    })
+}
+
+/// A node that is down is skipped, whatever it ran last.
+fn refuse_outdated(nodes: &[ApiNode]) -> Result<(), CliError> {
+    let outdated = nodes
+        .iter()
+        .filter(|node| node.is_outdated() && !node.is_down());
+    let lines = Vec::from_iter(outdated.map(|node| format!("{}: {OUTDATED}", name_of(node))));
+    if lines.is_empty() {
+        return Ok(());
+    }
+    Err(CliError::new(format!(
+        "{}\nNo node was changed.",
+        lines.join("\n")
+    )))
 }
 
 /// A client that reaches the manager also while it is locked.
@@ -131,17 +138,12 @@ async fn direct_client(
         let endpoint = Endpoint::Unix(socket.clone());
         return Ok(Client::new(Ok(endpoint), None, Vec::new()));
     }
-    let (server, _) = log_in(context, node, ssh, "it is unlocked after its restart").await?;
+    let server = log_in(context, node, ssh).await?;
     Ok(server.client())
 }
 
 /// Finds the node's server, by `--ssh`, the context or its address, and checks that it is this node.
-async fn log_in(
-    context: &Context,
-    node: &ApiNode,
-    ssh: &[String],
-    purpose: &str,
-) -> Result<(Server, Info), CliError> {
+async fn log_in(context: &Context, node: &ApiNode, ssh: &[String]) -> Result<Server, CliError> {
     let name = name_of(node);
     let named = ssh
         .iter()
@@ -159,7 +161,10 @@ async fn log_in(
         (.., address) if address.contains(':') => format!("ssh://{user}@[{address}]"),
         (.., address) => format!("ssh://{user}@{address}"),
     })?;
-    println!("{name}: {purpose} over {}", server.url);
+    println!(
+        "{name}: it is unlocked after its restart over {}",
+        server.url
+    );
     let advice = format!("Say how to reach {name}: --ssh USER, or --ssh {name}=ssh://USER@HOST");
     let info: Info = get(&server.client(), "/info")
         .await
@@ -167,5 +172,31 @@ async fn log_in(
     if info.swarm.node_id != node.id {
         return Err(server.error(&format!("it is not the node {name}.\n{advice}")));
     }
-    Ok((server, info))
+    Ok(server)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+    use skep_objects::capabilities::own_labels;
+
+    use super::*;
+
+    fn check(state: &str, labels: Value) -> Result<(), String> {
+        let description = json!({"Hostname": "a", "Engine": {"Labels": labels}});
+        let nodes = json!([{"Status": {"State": state}, "Description": description}]);
+        let nodes: Vec<ApiNode> = crate::cmd::typed::decode(nodes).unwrap();
+        refuse_outdated(&nodes).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn a_running_skep_before_0_3_0_refuses_the_upgrade() {
+        let outdated = json!({"skep.capabilities": "releases,upgrade"});
+        let refusal = check("ready", outdated.clone()).unwrap_err();
+        assert!(refusal.starts_with("a: "), "{refusal}");
+        assert!(refusal.contains("upgrade it to 0.3.0 first"), "{refusal}");
+        assert_eq!(check("down", outdated), Ok(()));
+        assert_eq!(check("ready", json!({})), Ok(()), "a dockerd is skipped");
+        assert_eq!(check("ready", Value::from_iter(own_labels(true))), Ok(()));
+    }
 }

@@ -12,7 +12,7 @@ use skep_manager::volumes::replicated::{host, state};
 use skep_node::SwarmNode;
 use skep_objects::ErrorKind;
 use skep_objects::api::swarm::InitRequest;
-use skep_objects::capabilities::Capability;
+use skep_objects::capabilities::unsupported_by_dockerd;
 use skep_objects::recovery::{Finish, LostNode, Plan, ReplacementState, SwarmBackup};
 use skep_objects::swarmkit::{NodeRole, node_status::State};
 use skep_store::View;
@@ -108,11 +108,10 @@ async fn describe_down_node(call: &Call, id: &str) -> Result<LostNode> {
     let mut managers = view
         .nodes()
         .filter(|it| it.role() == NodeRole::Manager && it.id != node.id);
-    if let Some(older) = managers.find(|it| it.lacks(Capability::Recovery)) {
-        let name = host(older);
-        return Err(ApiError::not_implemented(format!(
-            "the manager {name} does not support the replacement of nodes: upgrade it first"
-        )));
+    if let Some(dockerd) = managers.find(|manager| manager.runs_dockerd()) {
+        let manager = format!("the manager {}", host(dockerd));
+        let refusal = unsupported_by_dockerd(&manager, "the replacement of nodes");
+        return Err(ApiError::not_implemented(refusal));
     }
     describe(&view, &node, false).map_err(unreadable)
 }

@@ -16,7 +16,6 @@ mod unresolved;
 use skep_api::{Call, ChangeKind, Feature, Result, Role, Route, ServiceChange, Setup};
 use skep_async_trait::async_trait;
 use skep_images_leader::ImagesLeader;
-use skep_objects::capabilities::Capability;
 use skep_objects::jobs::UpdateKind;
 use skep_objects::service_image::IMAGE_CHANGES;
 use skep_objects::swarmkit::{
@@ -127,11 +126,11 @@ async fn complete(
     Ok((spec, warnings))
 }
 
-/// A leader of an earlier release, or dockerd, would apply the spec without its digest.
+/// A leader that runs dockerd would apply the spec without its digest.
 fn can_managers_defer(call: &Call) -> bool {
     call.api.swarm.view().is_ok_and(|view| {
         let mut managers = view.nodes().filter(|node| node.role() == NodeRole::Manager);
-        managers.all(|node| !node.lacks(Capability::PendingLookups))
+        managers.all(|node| !node.runs_dockerd())
     })
 }
 

@@ -1,8 +1,8 @@
 //! Refuses hooks, schedules and secret variables that a manager would ignore.
 
 use skep_api::{ApiError, Call, ChangeKind, Daemon, Result};
-use skep_objects::capabilities::Capability;
-use skep_objects::swarmkit::{NodeRole, ServiceSpec};
+use skep_manager::dockerd_refusal;
+use skep_objects::swarmkit::ServiceSpec;
 use skep_objects::{
     PRE_DEPLOY_LABEL, SCHEDULE_LABEL, SCHEDULE_PAUSED_LABEL, SCHEDULE_TIMEOUT_LABEL,
 };
@@ -50,7 +50,7 @@ pub fn check_service(call: &Call, spec: &ServiceSpec, kind: ChangeKind) -> Resul
         .into_iter()
         .find(|it| has(it))
     {
-        require(&call.api, Capability::ScheduleLimits, label)?;
+        require_support(&call.api, label)?;
     }
     if !has(PRE_DEPLOY_LABEL) {
         return Ok(Vec::new());
@@ -64,21 +64,10 @@ pub fn check_service(call: &Call, spec: &ServiceSpec, kind: ChangeKind) -> Resul
     Ok(left_out.iter().map(warning).collect())
 }
 
-/// Any manager may become the leader, and an older one would ignore the feature.
+/// Any manager may become the leader, and a dockerd would ignore the feature.
 pub(super) fn require_support(daemon: &Daemon, feature: &str) -> Result<()> {
-    require(daemon, Capability::Operations, feature)
-}
-
-fn require(daemon: &Daemon, capability: Capability, feature: &str) -> Result<()> {
-    let view = daemon.swarm.view()?;
-    let mut older = view
-        .nodes()
-        .filter(|it| it.role() == NodeRole::Manager && !it.supports(capability));
-    match older.find_map(|it| it.description.as_ref()) {
-        Some(node) => Err(ApiError::invalid(format!(
-            "the manager {} does not support {feature}: upgrade it first",
-            node.hostname
-        ))),
+    match dockerd_refusal(&daemon.swarm.view()?, feature) {
+        Some(refusal) => Err(ApiError::invalid(refusal)),
         None => Ok(()),
     }
 }

@@ -7,7 +7,6 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use skep_api::{Daemon, tunnel};
 use skep_manager::support::{is_dirty, is_down, is_live};
-use skep_objects::capabilities::Capability;
 use skep_proxy::{TaskTraffic, Traffic};
 use skep_store::View;
 
@@ -47,7 +46,7 @@ impl Reading {
         }
         let nodes = view
             .nodes()
-            .filter(|node| !is_down(node) && node.supports(Capability::Monitoring));
+            .filter(|node| !is_down(node) && node.runs_skep());
         let asked = Vec::from_iter(nodes.map(|node| of_node(daemon, node.id.clone(), id)));
         let count = asked.len();
         let mut answers = futures::stream::iter(asked).buffer_unordered(CONCURRENT_NODES);

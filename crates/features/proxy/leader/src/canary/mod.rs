@@ -11,13 +11,11 @@ use skep_api::Program;
 use skep_async::boxed;
 use skep_async_trait::async_trait;
 use skep_manager::support::{Canary, CanaryState, ControlError};
-use skep_manager::volumes::replicated::host;
 use skep_manager::{Diagnostics, LeaderService, ReadHooks, Term, WriteHooks};
 use skep_objects::CANARY_LABEL;
 use skep_objects::canary::CanaryMode;
-use skep_objects::capabilities::Capability;
 use skep_objects::jobs::UpdateKind;
-use skep_objects::swarmkit::{NodeRole, Service};
+use skep_objects::swarmkit::Service;
 use skep_store::records::{Record as _, UnreadableRecord};
 use skep_store::{Store, StoreObject as _, Tx, TxError, View};
 use skep_supervisor::{ServiceError, StatusHandle};
@@ -168,15 +166,8 @@ pub(super) fn check(view: &View, service: &Service) -> Result<(), String> {
         return Ok(());
     };
     mode.map_err(|why| format!("invalid value of label {CANARY_LABEL}: {why}"))?;
-    let mut managers = view.nodes().filter(|node| node.role() == NodeRole::Manager);
-    let older = managers.find(|node| node.lacks(Capability::Monitoring));
-    let older = older.map(|node| {
-        format!(
-            "the manager {} does not support it, and has to be upgraded",
-            host(node)
-        )
-    });
-    let obstacle = older.or_else(|| Canary::obstacle(view, service));
+    let obstacle =
+        skep_manager::dockerd_refusal(view, "it").or_else(|| Canary::obstacle(view, service));
     match obstacle.or_else(|| moved_port(view, service)) {
         Some(why) => Err(format!(
             "service {} cannot have the label {CANARY_LABEL}: {why}",

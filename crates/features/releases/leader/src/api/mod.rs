@@ -12,11 +12,9 @@ use skep_api::{
     call, call_leader, task_output,
 };
 use skep_async_trait::async_trait;
-use skep_objects::capabilities::Capability;
 use skep_objects::convert::service::from_spec;
 use skep_objects::release::{Accepted, Release, ReleaseRequest, RollbackRequest};
 use skep_objects::stack::Survey;
-use skep_objects::swarmkit::NodeRole;
 use skep_rpc::skep_v1::releases_client::ReleasesClient;
 use skep_store::records::Record as _;
 use tonic::{Code, Status};
@@ -24,11 +22,14 @@ use tonic::{Code, Status};
 pub use self::deployer::DeployerFeature;
 use crate::event_loop::TaskOutput;
 use crate::history;
-use crate::messages::{Action, Deployment, Query, Submission};
+use crate::messages::{Action, Query, Submission};
 use crate::records::{Progress, Source};
 use crate::service::Releases;
 use crate::timeline::Timeline;
-use crate::{data, objects, specs, stacks};
+use crate::{objects, specs, stacks};
+
+const RELEASES: &str = "releases of stacks";
+const RECORDS: &str = "records of stacks";
 
 const ROUTES: &[Route] = &[
     Route::unaudited("GET stacks/kept-objects", Viewer, |call, _| {
@@ -118,61 +119,42 @@ impl TaskOutput for Arc<dyn Program> {
 async fn deploy(mut call: Call, stack: &str) -> Result<Response> {
     let request = call.json().await?;
     call.audit(format!("deployed the stack {stack}"));
-    require_support(&call, Capability::Releases)?;
+    require_support(&call, RELEASES)?;
     let (deployment, warnings) = admission::services(&call, ChangeKind::Release, request).await?;
-    require_features(&call, &deployment)?;
     submit(&call, stack, Action::Deploy(deployment), warnings).await
 }
 
 async fn check(mut call: Call, stack: &str) -> Result<Response> {
     let mut request: ReleaseRequest = call.json().await?;
-    require_support(&call, Capability::Releases)?;
+    require_support(&call, RELEASES)?;
     let objects = admission::new_objects(&mut request)?;
     let (deployment, warnings) = admission::services(&call, ChangeKind::Check, request).await?;
-    require_features(&call, &deployment)?;
     submit(&call, stack, Action::Check(deployment, objects), warnings).await
 }
 
-/// Any manager may become the leader, and an older one would follow nothing, remove no preview, and trust a deployer.
+/// Any manager may become the leader, and a dockerd would follow nothing, remove no preview, and trust a deployer.
 pub fn require_automation(call: &Call) -> Result<()> {
-    require_support(call, Capability::Automation).map_err(|error| match error.status {
+    require_support(
+        call,
+        "stacks that follow Git or images, previews and deployers",
+    )
+    .map_err(|error| match error.status {
         http::StatusCode::NOT_IMPLEMENTED => ApiError::invalid(error.message),
         _ => error,
     })
 }
 
-/// An older leader would deploy without the backup or the expiry. With status 501 the client would do so itself.
-fn require_features(call: &Call, deployment: &Deployment) -> Result<()> {
-    if deployment.options.expires_seconds.is_some() {
-        require_automation(call)?;
-    }
-    let mut containers = deployment
-        .services
-        .iter()
-        .filter_map(|(spec, _)| spec.0.container_spec());
-    if containers.all(|container| data::protected_sources(container).next().is_none()) {
-        return Ok(());
-    }
-    require_support(call, Capability::Recovery).map_err(|error| ApiError::invalid(error.message))
-}
-
 async fn roll_back(mut call: Call, stack: &str) -> Result<Response> {
     let request: RollbackRequest = call.json_or_default().await?;
-    if request.keep_secrets || request.notify {
-        require_support(&call, Capability::Stacks)?;
-    }
-    if request.data {
-        require_support(&call, Capability::Recovery)?;
-    }
     let with = if request.data { " with its data" } else { "" };
     call.audit(format!("rolled back the stack {stack}{with}"));
-    require_support(&call, Capability::Releases)?;
+    require_support(&call, RELEASES)?;
     submit(&call, stack, Action::RollBack(request), Vec::new()).await
 }
 
 async fn survey(mut call: Call, stack: &str) -> Result<Response> {
     let request = call.json().await?;
-    require_support(&call, Capability::Stacks)?;
+    require_support(&call, RECORDS)?;
     if deployer::key_name(&call).is_some() {
         return call::ok(&deployer::survey(&call, stack, &request)?);
     }
@@ -182,31 +164,15 @@ async fn survey(mut call: Call, stack: &str) -> Result<Response> {
 async fn record(mut call: Call, stack: &str) -> Result<Response> {
     let record = call.json().await?;
     call.audit(format!("deployed the stack {stack}"));
-    require_support(&call, Capability::Stacks)?;
+    require_support(&call, RECORDS)?;
     submit(&call, stack, Action::Record(record), Vec::new()).await
 }
 
-/// Any manager may become the leader, and an older one would not continue a release.
-fn require_support(call: &Call, capability: Capability) -> Result<()> {
+/// Any manager may become the leader, and a dockerd would not continue a release.
+fn require_support(call: &Call, feature: &str) -> Result<()> {
     call.api.manager()?;
-    let view = call.api.swarm.view()?;
-    let mut older = view
-        .nodes()
-        .filter(|it| it.role() == NodeRole::Manager && it.lacks(capability));
-    match older.find_map(|it| it.description.as_ref()) {
-        Some(node) => Err(ApiError::not_implemented(format!(
-            "the manager {} does not support {}",
-            node.hostname,
-            if capability == Capability::Releases {
-                "releases of stacks"
-            } else if capability == Capability::Recovery {
-                "backups before releases"
-            } else if capability == Capability::Automation {
-                "stacks that follow Git or images, previews and deployers"
-            } else {
-                "records of stacks"
-            }
-        ))),
+    match skep_manager::dockerd_refusal(&call.api.swarm.view()?, feature) {
+        Some(refusal) => Err(ApiError::not_implemented(refusal)),
         None => Ok(()),
     }
 }

@@ -1,6 +1,8 @@
 //! The CA and NodeCA services. They write requests into the store and read the answers from it.
 
-use skep_objects::{encryption::JOIN_METADATA, skep_v1::TunnelMode};
+mod joiner;
+
+use skep_objects::capabilities::OUTDATED;
 use skep_objects::{
     ids::new_id,
     swarmkit::{
@@ -20,8 +22,9 @@ use skep_store::{Event, Object, Tx, TxError, UpdateError, View};
 use tonic::{Request, Response, Status};
 use tracing::info;
 
+use self::joiner::Joiner;
 use super::tokens::role_of_token;
-use crate::encryption::{Encryption, UNSUPPORTED_NODE};
+use crate::encryption::UNSUPPORTED_NODE;
 use crate::{leader_part::LateStore, unlock::unlock_key};
 
 /// The largest signing request accepted. One for the largest usual key takes a tenth of this.
@@ -48,6 +51,10 @@ pub enum IssueError {
     Removed(String),
     #[error("{UNSUPPORTED_NODE}")]
     LacksEncryption,
+    #[error("this node cannot join, because {OUTDATED}")]
+    Outdated,
+    #[error("this node cannot be a manager, because the others run a newer skep: upgrade it first")]
+    EarlierFormat,
     #[error("CA server is still starting up")]
     Starting,
     /// The store refuses the request.
@@ -59,9 +66,11 @@ impl From<IssueError> for Status {
     fn from(error: IssueError) -> Self {
         let text = error.to_string();
         match error {
-            IssueError::Token | IssueError::Csr(_) | IssueError::LacksEncryption => {
-                Status::invalid_argument(text)
-            }
+            IssueError::Token
+            | IssueError::Csr(_)
+            | IssueError::LacksEncryption
+            | IssueError::Outdated
+            | IssueError::EarlierFormat => Status::invalid_argument(text),
             IssueError::Removed(_) => Status::not_found(text),
             IssueError::Starting => Status::aborted(text),
             IssueError::Store(_) => Status::unknown(text),
@@ -247,14 +256,13 @@ impl NodeCa for CaServer {
         request: Request<IssueNodeCertificateRequest>,
     ) -> Result<Response<IssueNodeCertificateResponse>, Status> {
         let caller = caller_of(&request)?;
-        let lacks_encryption = !request.metadata().contains_key(JOIN_METADATA);
+        let joiner = Joiner::of(request.metadata());
         let request = request.into_inner();
         let issued = self.write(|tx| {
-            // First, so that only a caller with a valid token learns of the encryption.
+            // First, so that only a caller with a valid token learns anything about the swarm.
             let answer = issue(tx, &caller, &request)?;
-            if lacks_encryption && Encryption::mode_in(tx) != TunnelMode::Off {
-                return Err(IssueError::LacksEncryption);
-            }
+            let new_node = tx.node(&answer.node_id).filter(|_| caller.role.is_none());
+            joiner.check(tx, new_node.map(|node| node.role()))?;
             Ok(answer)
         });
         let answer = issued.await?;

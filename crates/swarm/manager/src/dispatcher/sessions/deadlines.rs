@@ -76,6 +76,8 @@ impl Sessions {
         if let Some(entry) = self.nodes.get_mut(node) {
             entry.excused_until = entry.excused_until.max(now + self.timing.grace);
         }
+        // A node that has never had a session has no deadline in the queue yet.
+        self.queue_deadline(node);
     }
 
     /// Moves queued deadlines up to `until` that heartbeats have postponed, so that they cause no check of their own.
@@ -116,7 +118,7 @@ impl Sessions {
             );
         }
         for entry in silent {
-            entry.excused_until = entry.called + timing.unknown;
+            entry.excused_until = entry.excused_until.max(entry.called + timing.unknown);
         }
     }
 

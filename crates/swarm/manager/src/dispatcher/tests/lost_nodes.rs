@@ -159,7 +159,7 @@ async fn a_new_leader_judges_only_a_minority_of_workers_whose_hosts_have_answere
 }
 
 /// Starts the dispatcher of a new leader, and waits until its probes have ended.
-async fn take_over(fixture: &mut Fixture, known: Arc<known_hosts::KnownHosts>) {
+pub(super) async fn take_over(fixture: &mut Fixture, known: Arc<known_hosts::KnownHosts>) {
     fixture.dispatcher = Dispatcher::spawn(
         fixture.store.clone(),
         "m2".to_owned(),

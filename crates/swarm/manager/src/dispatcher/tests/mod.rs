@@ -2,6 +2,7 @@
 
 mod assignments;
 mod lost_nodes;
+mod outdated;
 mod reports;
 
 use std::{

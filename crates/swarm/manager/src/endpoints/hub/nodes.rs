@@ -2,10 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use skep_objects::{
-    DATA_PATH_LABEL,
-    swarmkit::{Node, Task},
-};
+use skep_objects::swarmkit::{Node, Task};
 
 use super::{
     Hub,
@@ -15,13 +12,6 @@ use crate::endpoints::table::{
     data_path_address, is_ingress, node_endpoint, node_networks, task_networks,
 };
 use crate::node_change::{is_dockerd, is_down};
-
-/// Whether the node runs skep and so opens a stream for these tables. A dockerd never does.
-fn is_skep(node: &Node) -> bool {
-    let description = node.description.as_ref();
-    let engine = description.and_then(|description| description.engine.as_ref());
-    engine.is_some_and(|engine| engine.labels.contains_key(DATA_PATH_LABEL))
-}
 
 impl Hub {
     pub(super) fn set_node(&mut self, node: &Node) {
@@ -121,7 +111,7 @@ impl Hub {
 
     /// Records whether the node should have a stream and has none.
     pub(super) fn note_presence(&mut self, node: &Node) {
-        let is_absent = is_skep(node) && !is_down(node) && !self.by_node.contains_key(&node.id);
+        let is_absent = node.runs_skep() && !is_down(node) && !self.by_node.contains_key(&node.id);
         if is_absent {
             self.absent.insert(node.id.clone());
         } else {

@@ -343,12 +343,10 @@ pub fn data_path_address(node: &Node) -> String {
 }
 
 /// The addresses that the node's overlay packets can come from. A router may send them from the address that the
-/// managers see. Empty for earlier releases of skep, which do not report their addresses.
+/// managers see.
 fn source_addresses(node: &Node) -> Vec<String> {
     let reported = engine_label(node, SOURCE_ADDRS_LABEL);
-    if reported.is_none() && engine_label(node, DATA_PATH_LABEL).is_some() {
-        return Vec::new();
-    }
+    let reported = reported.or_else(|| engine_label(node, DATA_PATH_LABEL));
     let reported = reported.into_iter().flat_map(|list| list.split(','));
     let seen = node.status.iter().map(|status| status.addr.as_str());
     let addresses: BTreeSet<&str> = reported.chain(seen).collect();

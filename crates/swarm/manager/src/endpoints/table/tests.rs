@@ -29,5 +29,5 @@ fn a_node_sends_from_what_it_reports_and_from_what_the_managers_see() {
     let all = ["10.0.0.1", "192.0.2.1", "192.0.2.7"];
     assert_eq!(sources(&[data_path, reported]), all);
     assert_eq!(sources(&[]), ["192.0.2.7"], "a dockerd");
-    assert!(sources(&[data_path]).is_empty(), "an earlier release");
+    assert_eq!(sources(&[data_path]), ["192.0.2.1", "192.0.2.7"]);
 }

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use skep_objects::capabilities::Capability;
 use skep_objects::ids::new_id;
 use skep_objects::local_data::kind::MountKind;
 use skep_objects::local_data::storage::Storage;
@@ -195,9 +194,7 @@ impl Group {
         match view.node(&self.from) {
             None => Some(format!("{name} was removed")),
             Some(node) if is_down(node) => Some(format!("{name} is down")),
-            Some(node) if !node.supports(Capability::LocalData) => {
-                Some(format!("{name} runs dockerd or an older skep"))
-            }
+            Some(node) if !node.runs_skep() => Some(format!("{name} runs dockerd")),
             Some(_) => None,
         }
     }
@@ -248,8 +245,7 @@ impl Group {
                 .any(|it| tasks_with(view, it, &node.id).next().is_some())
                 || DataMove::all(view).any(|it| it.map_or(true, is_rival))
         };
-        let can_receive = node.supports(Capability::LocalData)
-            && matches!(Inventory::of(view, &node.id), Ok(Some(_)));
+        let can_receive = node.runs_skep() && matches!(Inventory::of(view, &node.id), Ok(Some(_)));
         let is_foreign = |volume: &&String| {
             NodeVolume::storage_on(view, volume, &node.id)
                 .is_some_and(|storage| storage != Storage::Volume)
@@ -260,7 +256,7 @@ impl Group {
                 foreign.map(|volume| format!("its volume {volume} is not in skep's own directory"))
             })
             .or_else(|| self.occupied.get(&node.id).cloned())
-            .or_else(|| (!can_receive).then(|| "it runs dockerd or an older skep".to_owned()))
+            .or_else(|| (!can_receive).then(|| "it runs dockerd".to_owned()))
             .or_else(|| {
                 is_used().then(|| "another task uses a volume of the same name there".to_owned())
             })

@@ -231,13 +231,13 @@ impl Requirements {
                 has_bound_ports: !bound_ports::of(Some(spec)).is_empty(),
                 has_project_files: secrets
                     .clone()
-                    .any(|it| project_files::mount_target(it).is_some()),
-                needs_stacks: spec.container_spec().is_some_and(|container| {
-                    container
-                        .labels
-                        .contains_key(skep_objects::COPIED_FILES_LABEL)
-                        || container.labels.contains_key(skep_objects::JOINS_LABEL)
-                }),
+                    .any(|it| project_files::mount_target(it).is_some())
+                    || spec.container_spec().is_some_and(|container| {
+                        container
+                            .labels
+                            .contains_key(skep_objects::COPIED_FILES_LABEL)
+                            || container.labels.contains_key(skep_objects::JOINS_LABEL)
+                    }),
                 has_secret_variables: secrets.any(|it| secret_variables::name_of(it).is_some()),
             },
             demand: Demand::of(spec, ports),

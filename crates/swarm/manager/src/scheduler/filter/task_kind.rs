@@ -1,6 +1,5 @@
 //! The nodes that can run a kind of task, whatever their free resources.
 
-use skep_objects::capabilities::Capability;
 use skep_objects::swarmkit::node_spec::Availability;
 use skep_objects::swarmkit::{
     Mount, Node, Platform, PluginDescription, TaskSpec, mount, node_status,
@@ -18,9 +17,8 @@ pub struct TaskKind {
     pub(super) constraints: Vec<Constraint>,
     /// Pairs of OS and architecture, normalised. Empty parts match anything.
     pub(super) platforms: Vec<(String, String)>,
+    /// It mounts a project's files, or joins other services.
     pub(super) has_project_files: bool,
-    /// It has copied files, or joins other services.
-    pub(super) needs_stacks: bool,
     pub(super) has_secret_variables: bool,
     pub(super) has_bound_ports: bool,
 }
@@ -54,15 +52,13 @@ impl TaskKind {
         if !self.meets_constraints(node) {
             return Some(Refusal::Constraint);
         }
-        if self.has_project_files && !node.supports(Capability::Compose)
-            || self.needs_stacks && !node.supports(Capability::Stacks)
-        {
+        if self.has_project_files && !node.runs_skep() {
             return Some(Refusal::ProjectFiles);
         }
-        if self.has_secret_variables && !node.supports(Capability::Operations) {
+        if self.has_secret_variables && !node.runs_skep() {
             return Some(Refusal::SecretVariables);
         }
-        if self.has_bound_ports && !node.supports(Capability::BoundPorts) {
+        if self.has_bound_ports && !node.runs_skep() {
             return Some(Refusal::BoundPorts);
         }
         (!fits_platforms(node, &self.platforms)).then_some(Refusal::Platform)

@@ -1,6 +1,6 @@
 //! Tests of networks that get further subnets.
 
-use skep_objects::ADDED_SUBNETS_LABEL;
+use skep_objects::CAPABILITIES_LABEL;
 use skep_objects::swarmkit::{EndpointSpec, PortConfig};
 
 use super::*;
@@ -56,7 +56,7 @@ fn a_network_grows_only_when_every_node_supports_it() {
     let describe = |sim: &Sim, labels: &[&str]| {
         let labels = labels
             .iter()
-            .map(|it| ((*it).to_owned(), "true".to_owned()));
+            .map(|it| ((*it).to_owned(), "encryption".to_owned()));
         sim.write(|tx| {
             tx.edit_node(&node, |node| {
                 let description = node.description.get_or_insert_default();
@@ -70,7 +70,7 @@ fn a_network_grows_only_when_every_node_supports_it() {
     sim.settle();
     assert_eq!(subnets(&sim, "back"), ["10.0.1.0/24"]);
     assert!(sim.count_running("a") < 254);
-    describe(&sim, &[ADDED_SUBNETS_LABEL]);
+    describe(&sim, &[CAPABILITIES_LABEL]);
     sim.settle();
     assert_eq!(subnets(&sim, "back"), ["10.0.1.0/24", "10.255.252.0/22"]);
     assert_eq!(sim.count_running("a"), 300);

@@ -71,7 +71,7 @@ impl Recovery<'_> {
             .await
         {
             Err(error) if cause_of(&error) == ErrorCause::NoRoute => Err(CliError::new(
-                "this daemon does not support the replacement of nodes: upgrade it first",
+                "this manager runs dockerd, which does not support the replacement of nodes",
             )),
             answer => decode(answer?),
         }

@@ -8,7 +8,6 @@ use std::path::Path;
 use skep_objects::api::container::Mount;
 use skep_objects::api::node::Node;
 use skep_objects::api::service::{RestartPolicy, ServiceSpec};
-use skep_objects::capabilities::Capability;
 use skep_objects::joined_services::JoinedServices;
 use skep_objects::stack::Dialect;
 use skep_objects::{COMPOSE_LABEL, HTTP_LABEL, IMAGE_VOLUME_LABEL, JOINS_LABEL, PORTS_LABEL};
@@ -55,7 +54,7 @@ pub(super) fn apply(
 }
 
 fn enable(draft: &mut Draft, aliases: &BTreeSet<String>, nodes: &[Node]) {
-    let older = nodes.iter().find(|node| node.lacks(Capability::Compose));
+    let dockerd = nodes.iter().find(|node| node.runs_dockerd());
     let mut left_out = Vec::new();
     for spec in &mut draft.specs {
         if spec.label(COMPOSE_LABEL).is_some() {
@@ -64,7 +63,7 @@ fn enable(draft: &mut Draft, aliases: &BTreeSet<String>, nodes: &[Node]) {
         let old = current(&draft.running, &spec.name);
         let is_affected =
             |mount: &Mount| is_anonymous(mount) || draft.paths.contains(&mount.source);
-        if old.map_or(older.is_none(), ServiceSpec::is_enabled) {
+        if old.map_or(dockerd.is_none(), ServiceSpec::is_enabled) {
             spec.set_label(COMPOSE_LABEL, "true");
         } else if old.is_some_and(|old| drop_new_aliases(spec, old, aliases))
             || spec.mounts().iter().any(is_affected)
@@ -73,23 +72,28 @@ fn enable(draft: &mut Draft, aliases: &BTreeSet<String>, nodes: &[Node]) {
         }
     }
     if !left_out.is_empty() {
-        let upgrade = older.map(|node| format!("upgrade node {} and ", node.description.hostname));
+        let migrate = dockerd.map(|node| {
+            format!(
+                "migrate node {} from dockerd, and ",
+                node.description.hostname
+            )
+        });
         draft.warnings.push(format!(
             "WARNING: project files are not copied, anonymous volumes do not survive updates, \
              and container_name and links are ignored, for {}. \
              To change that, {}set {COMPOSE_LABEL}=true in deploy.labels, which replaces the tasks.",
             left_out.join(", "),
-            upgrade.unwrap_or_default()
+            migrate.unwrap_or_default()
         ));
     }
 }
 
-/// An older node would start the container without what it joins.
+/// A dockerd would start the container without what it joins.
 fn check_joins(draft: &mut Draft, nodes: &[Node]) -> Result<(), CliError> {
-    let Some(older) = nodes.iter().find(|node| node.lacks(Capability::Stacks)) else {
+    let Some(dockerd) = nodes.iter().find(|node| node.runs_dockerd()) else {
         return Ok(());
     };
-    let advice = format!("upgrade node {}", older.description.hostname);
+    let advice = format!("migrate node {} from dockerd", dockerd.description.hostname);
     for spec in &mut draft.specs {
         let Some(label) = spec.container_mut().labels.remove(JOINS_LABEL) else {
             continue;
