@@ -33,7 +33,7 @@ usage: cargo xtask COMMAND
   arm                     the architecture-specific tests for ARM64, run by qemu-user
   sim [N]                 N Raft simulations (5000) with new seeds, on all cores
   soak [MINUTES]          a swarm under faults with new seeds, for 10 minutes; SKEP_SEED replays one,
-                          and with --mixed the workers start with an earlier release
+                          and with --mixed the workers start with the previous release
   fuzz [NAME] [SECONDS]   coverage-guided fuzzing of the parsers in tests/skep-fuzz, 60 seconds each;
                           --keep adds new inputs to the corpus
   package                 a .deb, an .rpm and a .tar.gz in target/package; --profile P (dist), --target T

@@ -1,4 +1,4 @@
-//! Builds earlier releases from the history of this repository.
+//! Builds the previous release from the history of this repository.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -7,13 +7,13 @@ use anyhow::{Context as _, Result};
 
 use crate::command::{remove_package_variables, repository, run};
 
-pub const PREVIEW_3: &str = "be4ad317";
-pub const VERSION_0_2: &str = "e76a3f7f";
+/// The commit of 0.3.0, from which the tests of upgrades start.
+const PREVIOUS_RELEASE: &str = "e649abcf";
 
 /// Returns the path of the program.
-pub fn build(commit: &str) -> Result<PathBuf> {
+pub fn build() -> Result<PathBuf> {
     let root = repository();
-    let source = root.join("target").join(commit);
+    let source = root.join("target").join(PREVIOUS_RELEASE);
     if !source.exists() {
         let clone = ["clone", "--quiet", "--no-checkout"];
         run(Command::new("git").args(clone).args([root, &source]))?;
@@ -25,8 +25,8 @@ pub fn build(commit: &str) -> Result<PathBuf> {
         command.env("CARGO_INCREMENTAL", "0");
         run(command.args(args).current_dir(&source))
     };
-    inside("git", &["checkout", "--quiet", commit])
-        .with_context(|| format!("the Git history must have the release {commit}"))?;
+    inside("git", &["checkout", "--quiet", PREVIOUS_RELEASE])
+        .with_context(|| format!("the Git history must have the release {PREVIOUS_RELEASE}"))?;
     inside("cargo", &["build", "--locked", "--package", "skep"])?;
     Ok(source.join("target/x86_64-unknown-linux-gnu/debug/skep"))
 }

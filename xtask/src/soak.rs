@@ -20,16 +20,13 @@ pub fn run(args: &[String]) -> Result<()> {
     };
     let steps = std::env::var("SKEP_STEPS").unwrap_or_else(|_| STEPS.to_owned());
     tools::install()?;
-    let old = flags.first().map(|_| released::build(released::PREVIEW_3));
+    let old = flags.first().map(|_| released::build());
     let old = old.transpose()?;
     let soak = |seed: &str| {
         let mut command = cargo(&["test", "--quiet", "--workspace", &tools::runner_argument()?]);
         compiler::set_wrapper(&mut command, Purpose::Test)?;
         command.args(["--test", "daemons", "--", "--nocapture", "under_faults"]);
         command.arg("--test-threads=1");
-        if old.is_some() {
-            command.args(["--skip=synchronous", "--skip=encrypted"]);
-        }
         command.envs(old.iter().map(|program| ("SKEP_OLD", program)));
         run_command(command.env("SKEP_SEED", seed).env("SKEP_STEPS", &steps))
     };

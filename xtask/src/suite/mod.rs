@@ -27,7 +27,7 @@ pub fn test() -> Result<()> {
 
 pub fn full(args: &[String]) -> Result<()> {
     if args.last().is_none_or(|it| it.contains("upgrade")) {
-        released::build(released::VERSION_0_2)?;
+        released::build()?;
     }
     if !args.is_empty() {
         return run_part(Tier::Full, args);

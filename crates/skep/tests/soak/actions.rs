@@ -56,11 +56,7 @@ pub fn run(site: &mut Site, action: Action, client: Client) {
         Action::RotateCa => drop(site.run(client, "swarm ca --rotate --quiet").ok()),
         Action::BackUp(index) => backups::make(site, index),
         Action::Restore(index) => backups::check_manual(site, site.host(index)),
-        Action::RunJob => {
-            // The old release cannot fill a plugin's volume.
-            upgrade(site, PLUGIN_HOST);
-            run_job(site, client);
-        }
+        Action::RunJob => run_job(site, client),
         Action::ExhaustAddresses => exhaust_addresses(site, client),
         Action::Redeploy => {
             site.remove_stacks();
@@ -75,17 +71,13 @@ pub fn run(site: &mut Site, action: Action, client: Client) {
     }
 }
 
-/// Does nothing on a host that runs the release under test.
-pub fn upgrade(site: &mut Site, index: usize) {
+fn upgrade(site: &mut Site, index: usize) {
     let host = &mut site.cluster.hosts[index];
-    if Some(&host.program) == site::old_program().as_ref() {
-        host.stop();
-        host.program = site::program();
-        site::start_daemon(host);
-        // Releases have different firewall rules.
-        site.baselines[index] = site.baselines[0];
-        invariants::await_convergence(site);
-    }
+    host.stop();
+    host.program = site::program();
+    site::start_daemon(host);
+    // Releases have different firewall rules.
+    site.baselines[index] = site.baselines[0];
 }
 
 pub fn deploy_unchanged(site: &Site, client: Client) {
@@ -144,10 +136,6 @@ fn update_node(site: &Site, client: Client, index: usize, flags: &str) {
 
 /// The plain volume moves. The database on the project directory keeps running, and the doctor reports that.
 fn drain(site: &mut Site, client: Client, index: usize) {
-    if site.resolve(Target::Data(Storage::Volume)) == index {
-        // The old release cannot send a volume.
-        upgrade(site, index);
-    }
     let has_directory = site.resolve(Target::Data(Storage::Directory)) == index;
     let kept = if has_directory {
         Storage::Directory.service()

@@ -35,9 +35,8 @@ fn make_on(host: &Host, mark: &str) -> Made {
 }
 
 fn restored(host: &Host, volume: &str, id: &str, file: &str) -> String {
-    // `--to` is the name of `--at` that the old release knows too.
     host.skep(&words(&format!(
-        "volume restore --from {volume} --to {id} restored"
+        "volume restore --from {volume} --at {id} restored"
     )))
     .ok();
     let text = fs::read_to_string(content(host, "restored").join(file)).unwrap();

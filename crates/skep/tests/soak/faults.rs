@@ -10,7 +10,7 @@ use skep_testkit::{Host, conditions, eventually};
 use crate::soak::peers::run as run_command;
 use crate::soak::schedule::{Fault, Interruption, Process, Target};
 use crate::soak::site::{HOSTS, MANAGERS, Site, start_daemon};
-use crate::soak::{actions, clock, disks, invariants, local_data, outages, probes};
+use crate::soak::{clock, disks, invariants, local_data, outages, probes};
 
 /// Undoes a fault of one host.
 pub type Heal = Box<dyn FnOnce(&mut Site, usize)>;
@@ -20,9 +20,6 @@ pub fn run(site: &mut Site, fault: Fault, seconds: u64) {
     let mut on_host = |target: Target, inject: &dyn Fn(&mut Site, usize) -> Heal| {
         let index = site.resolve(target);
         eprintln!("  on {}", site.host(index).name);
-        if !is_survived_by_old_release(fault) {
-            actions::upgrade(site, index);
-        }
         let heal = inject(site, index);
         hold(site, Some(index), duration);
         heal(site, index);
@@ -62,7 +59,6 @@ pub fn run(site: &mut Site, fault: Fault, seconds: u64) {
         Fault::ClockJump(target, by) => on_host(target, &|site, at| shift_clock(site.host(at), by)),
         Fault::PortTaken(target) => on_host(target, &take_port),
         Fault::PowerLossOfAll => {
-            (0..HOSTS).for_each(|index| actions::upgrade(site, index));
             disks::lose_power(&mut site.cluster.hosts);
             std::thread::sleep(duration);
             (0..HOSTS).for_each(|index| site.power_on(index));
@@ -85,20 +81,6 @@ fn interrupt_move(site: &mut Site, interruption: Interruption, duration: Duratio
     hold(site, Some(victim), duration);
     heal(site, victim);
     local_data::await_move(site, target);
-}
-
-/// The others would find faults of that release, so their host is upgraded first.
-fn is_survived_by_old_release(fault: Fault) -> bool {
-    use Fault::{ClockJump, KillDaemon, OneWayPartition, Partition, PauseDaemon, StopDaemon};
-    matches!(
-        fault,
-        KillDaemon(_)
-            | StopDaemon(_)
-            | PauseDaemon(_)
-            | Partition(_)
-            | OneWayPartition(_)
-            | ClockJump(..)
-    )
 }
 
 /// Meanwhile the doctor is asked at a manager without the fault.

@@ -8,9 +8,8 @@ use skep_testkit::database::{self, IMAGE, Writers};
 use skep_testkit::{Host, eventually, eventually_within};
 
 use crate::local_data::{add_load, await_stop, containers, in_sequence, request_move};
-use crate::soak::actions;
 use crate::soak::schedule::{Action, Client, Interruption, Phase, Storage, Target, Victim};
-use crate::soak::site::{self, HOSTS, Site, get};
+use crate::soak::site::{HOSTS, Site, get};
 
 const ALL: [Storage; 2] = [Storage::Volume, Storage::Directory];
 const WRITE_PAUSE: Duration = Duration::from_millis(100);
@@ -110,8 +109,7 @@ pub fn apply(site: &mut Site, action: Action, client: Client) {
             }
         }
         Action::Scale(_) => restart_each(site, |it| while_stopped(site, client, it, || {})),
-        // The old release has no one-off tasks.
-        Action::ReachTasks if site::old_program().is_none() => {
+        Action::ReachTasks => {
             for service in ALL.map(Storage::service) {
                 let script = "test -e /data/$SUBFOLDER/pg/postmaster.pid";
                 let args = ["service", "run", service, "sh", "-c", script];
@@ -157,8 +155,7 @@ pub fn move_directory_from(site: &Site, index: usize) {
     assert_eq!(writers.await_host(), 0);
 }
 
-/// The source and the target of a move. Both are upgraded, because the old release cannot move volumes.
-fn prepare_move(site: &mut Site, offset: usize) -> (usize, usize) {
+fn source_and_target(site: &Site, offset: usize) -> (usize, usize) {
     let source = site.resolve(Target::Data(Storage::Volume));
     let target = (source + offset) % HOSTS;
     eprintln!(
@@ -166,21 +163,19 @@ fn prepare_move(site: &mut Site, offset: usize) -> (usize, usize) {
         site.host(source).name,
         site.host(target).name
     );
-    actions::upgrade(site, source);
-    actions::upgrade(site, target);
     (source, target)
 }
 
-pub fn move_volume(site: &mut Site, manager: usize, offset: usize) {
-    let (_, target) = prepare_move(site, offset);
+pub fn move_volume(site: &Site, manager: usize, offset: usize) {
+    let (_, target) = source_and_target(site, offset);
     let line = format!("service move plain_db {}", site.host(target).name);
     run(site, Client::Skep(manager), &line);
     await_move(site, target);
 }
 
 /// Returns the victim and the target as soon as the move has reached the phase, or a later one.
-pub fn begin_move(site: &mut Site, interruption: Interruption) -> (usize, usize) {
-    let (source, target) = prepare_move(site, interruption.offset);
+pub fn begin_move(site: &Site, interruption: Interruption) -> (usize, usize) {
+    let (source, target) = source_and_target(site, interruption.offset);
     let victim = match interruption.victim {
         Victim::Source => source,
         Victim::Target => target,

@@ -115,8 +115,7 @@ fn run(site: &mut Site, step: &Step) {
         Step::Fault(Fault::Partition(_) | Fault::OneWayPartition(_), _)
     );
     let traefik = |site: &Site| invariants::traefik(site).unwrap()["Id"].clone();
-    // The old release replaces all tasks of a node that is down.
-    let kept = (is_break && site::old_program().is_none()).then(|| traefik(site));
+    let kept = is_break.then(|| traefik(site));
     match step {
         Step::Action(action, client) => actions::run(site, *action, *client),
         Step::KillLeaderAtTick(delay) => operations::kill_leader_at_tick(site, *delay),

@@ -91,14 +91,11 @@ pub fn reach_tasks(site: &Site, manager: usize) {
     );
     let page = site.stack.build.to_string();
     assert_eq!(sh(site, site.host(manager), &script).ok(), page.repeat(3));
-    // All tasks may be on workers of the old release, which cannot forward ports.
-    if site::old_program().is_none() {
-        let script = format!(
-            "$skep service port-forward {WEB} 9000:80 >/dev/null & trap \"kill $!\" EXIT
-            curl -s --retry 10 --retry-delay 1 --retry-connrefused http://127.0.0.1:9000/"
-        );
-        assert_eq!(sh(site, site.host(manager), &script).ok(), page);
-    }
+    let script = format!(
+        "$skep service port-forward {WEB} 9000:80 >/dev/null & trap \"kill $!\" EXIT
+        curl -s --retry 10 --retry-delay 1 --retry-connrefused http://127.0.0.1:9000/"
+    );
+    assert_eq!(sh(site, site.host(manager), &script).ok(), page);
 }
 
 /// The command is repeated, which must keep the node.

@@ -188,7 +188,7 @@ pub fn draw(seed: u64, count: u64, has_old_workers: bool) -> Vec<Step> {
             *[0, 2, 5, 10, 20, 50, 200].choose(rng).unwrap(),
         ));
     }
-    // It takes minutes, and the old release would need SSH.
+    // It takes minutes. Old workers are upgraded by the steps above, so that the swarm stays mixed for longer.
     if count > 8 && !has_old_workers {
         operations.push(Step::Action(Action::UpgradeSwarm, client(rng)));
     }

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use skep_testkit::{Host, Nat, Router};
 
 use crate::soak::peers::run;
-use crate::soak::site::{old_program, words};
+use crate::soak::site::words;
 
 /// The worker that is behind NAT in an encrypted swarm.
 const NAT_HOST: &str = "host5";
@@ -46,14 +46,11 @@ pub fn configure(host: &mut Host, seed: u64) {
         return;
     }
     let ip = |line: &str| run(host.inside("ip").args(words(line)));
-    // The earlier release needs the same MTU of 1500 everywhere.
-    let set_mtu = |mtu: u32| {
-        if old_program().is_none() {
-            ip(&format!("link set eth0 mtu {mtu}"));
-        }
-    };
+    let set_mtu = |mtu: u32| ip(&format!("link set eth0 mtu {mtu}"));
     match seed % 4 {
-        1 => set_mtu(1280),
+        1 => {
+            set_mtu(1280);
+        }
         3 => {
             // Each host is alone in its subnet, so all packets pass the router.
             let [a, b, c, _] = host.address.octets();

@@ -1,6 +1,6 @@
 //! Kept logs: a search of 10 GB beside `zstd -dc | grep`, one hour out of 14 days, and how fast a task can write.
 //!
-//! `SKEP_BENCH_QUICK=1` only shows that it runs. `SKEP_OLD_PROGRAM` names the release that the writing is compared with.
+//! `SKEP_BENCH_QUICK=1` only shows that it runs. `SKEP_OLD_PROGRAM` names a build of the previous release that the writing is compared with.
 
 use std::fmt::Write as _;
 use std::fs;

@@ -1,4 +1,4 @@
-//! Upgrades a swarm of 0.2.0 under load, with a rollback halfway, and then encrypts it.
+//! Upgrades a swarm of 0.3.0 under load, with a rollback halfway. One swarm is encrypted before that, the other afterwards.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -15,9 +15,9 @@ use crate::released::features::{PASSWORD, flags};
 use crate::released::record::{add_user, push};
 
 /// `cargo xtask full` builds it.
-const OLD: &str = concat!(
+pub(super) const OLD: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
-    "/../../target/e76a3f7f/target/x86_64-unknown-linux-gnu/debug/skep"
+    "/../../target/e649abcf/target/x86_64-unknown-linux-gnu/debug/skep"
 );
 
 /// Unoptimised daemons under load send an unoptimised program to five nodes.
@@ -214,11 +214,13 @@ fn assert_features_work(host: &Host) {
     await_text(host, "skep swarm doctor >&2 && echo healthy", "healthy");
 }
 
-fn upgrade_under_load(has_autolock: bool) {
+/// A hardened swarm has autolock and encryption from the start.
+fn upgrade_under_load(is_hardened: bool) {
     let mut cluster = swarm_in_use();
     let (host, (client, _)) = (&cluster.hosts[1], cluster.make_client().unwrap());
-    if has_autolock {
+    if is_hardened {
         enable_autolock(&cluster);
+        sh(host, &format!("{OLD} swarm update --encrypt")).ok();
     }
     let writers = Writers::start(&cluster.hosts);
     let primary = database::await_standby(&cluster, &writers);
@@ -244,7 +246,9 @@ fn upgrade_under_load(has_autolock: bool) {
     assert_eq!(sh(host, specs).ok(), templates);
     assert_features_work(host);
 
-    sh(host, "skep swarm update --encrypt").ok();
+    if !is_hardened {
+        sh(host, "skep swarm update --encrypt").ok();
+    }
     let doctor = "skep swarm doctor --all";
     await_text(host, doctor, "all traffic between nodes is encrypted");
     assert_features_work(host);
@@ -267,6 +271,6 @@ fn no_request_fails_and_no_task_restarts() {
 }
 
 #[test]
-fn the_same_with_autolock() {
+fn the_same_with_autolock_and_encryption() {
     upgrade_under_load(true);
 }
