@@ -1,7 +1,5 @@
 //! The records of a release's features, in the data of a manager and a worker: a certificate and its ACME account,
 //! a replicated volume, a CSI volume, a plugin, a registry tag, a dashboard user and backups.
-//!
-//! `SKEP_RECORD_WITH=PROGRAM` records the newest release's archive again with a build of that commit.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -12,7 +10,7 @@ use skep_testkit::database::{copy_in, status};
 use skep_testkit::{Host, Lab, LabSpec, eventually, get_in};
 
 pub use crate::command_line::checked::{docker, skep};
-use crate::released::{RECORDED_AT, RELEASES, same, tar};
+use crate::released::{record, record_on_request, same, unpack_into};
 
 pub const PASSWORD: &str = "for the test";
 pub const DOMAIN: &str = "shop.example.com";
@@ -25,10 +23,6 @@ pub const ANSWERS: [(&str, &str); 6] = [
     ("/services/web/names", "names"),
     ("/nodes", "nodes"),
 ];
-
-pub fn archive(release: &str) -> String {
-    format!("{RELEASES}/{release}/features.tar.gz")
-}
 
 /// The flags of both daemons.
 pub fn flags(dir: &Path) -> Vec<String> {
@@ -95,17 +89,19 @@ fn the_features_of_0f2f22c3_open_whole() {
 
 #[test]
 fn the_features_of_e76a3f7f_open_whole() {
-    if let Some(program) = std::env::var_os("SKEP_RECORD_WITH") {
-        crate::released::record::record(Path::new(&program), &archive("e76a3f7f"));
-    }
     open_whole("e76a3f7f");
+}
+
+#[test]
+fn the_features_of_e649abcf_open_whole() {
+    record_on_request("features", record::record);
+    open_whole("e649abcf");
 }
 
 fn open_whole(release: &str) {
     let mut lab = Lab::new(&LabSpec::new(env!("CARGO_BIN_EXE_skep"), 2)).unwrap();
     let dir = lab.dir().to_owned();
-    tar(&["-xzf", &archive(release)], &dir);
-    replace_path(&dir, RECORDED_AT, dir.to_str().unwrap());
+    unpack_into(&lab, release, "features");
     lab.hosts
         .iter_mut()
         .for_each(|host| start(host, &flags(&dir)));
@@ -186,7 +182,7 @@ fn the_replicated_volume_has_its_data_and_backup(lab: &Lab, backup: &str) {
     let shows_a_backup = ids.any(|id| id.get(..backup.len()).is_some_and(|id| shown.contains(id)));
     assert!(shows_a_backup, "{backup}: {shown}");
     let restore = [
-        "volume", "restore", "--from", "notes", "--to", backup, "restored",
+        "volume", "restore", "--from", "notes", "--at", backup, "restored",
     ];
     primary.skep(&restore).ok();
     let printed = docker(primary, "run --rm -v restored:/r say /r/file =0");

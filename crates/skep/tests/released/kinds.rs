@@ -6,39 +6,21 @@ use std::path::Path;
 
 use regex::Regex;
 use skep_objects::records::notes;
+use skep_objects::swarmkit::{Resource, Volume};
 use skep_testkit::{Host, eventually};
 
 use crate::released::features::skep;
-use crate::released::{RELEASES, tar};
+use crate::released::{NEWEST_RELEASE, archive, tar};
 
-const NEWEST_RELEASE: &str = "e76a3f7f";
-/// The kinds that were added since. The next release has to record them.
-const UNRELEASED: &[&str] = &[
-    "skep.canary",
-    "skep.encryption",
-    "skep.git-stack",
-    "skep.image-candidate",
-    "skep.kept-backups",
-    "skep.log-purge",
-    "skep.maintenance",
-    "skep.node-replacement",
-    "skep.notice",
-    "skep.pending-lookup",
-    "skep.preview",
-    "skep.stack",
-    "skep.stack-key",
-    "skep.stack-pause",
-    "skep.stack-source",
-    "skep.stack-timeline",
-    "skep.takeover",
-];
+/// The kinds that were added since the newest release. The next one has to record them.
+const UNRELEASED: &[&str] = &[];
 
 #[test]
 fn every_kind_of_record_is_in_an_archive_or_unreleased() {
     let dir = tempfile::tempdir().unwrap();
     let mut archived = BTreeSet::new();
-    for name in ["features", "stacks", "store"] {
-        let archive = format!("{RELEASES}/{NEWEST_RELEASE}/{name}.tar.gz");
+    for name in ["automation", "features", "recovery", "stacks", "store"] {
+        let archive = archive(NEWEST_RELEASE, name);
         tar(&["-xzf", &archive, "answers/kinds"], dir.path());
         let kinds = fs::read_to_string(dir.path().join("answers/kinds")).unwrap();
         archived.extend(kinds.lines().map(str::to_owned));
@@ -71,8 +53,8 @@ fn find_in_sources(folder: &Path, pattern: &Regex, found: &mut BTreeSet<String>)
     }
 }
 
-/// The kinds of the store's records, and the keys of the notes on its volumes.
-pub fn stored_kinds(manager: &Host) -> BTreeSet<String> {
+/// The store's records and volumes, from a swarm backup.
+pub fn stored(manager: &Host) -> (Vec<Resource>, Vec<Volume>) {
     let key = skep_rpc::Kek::generate();
     let file = manager.dir.join("kinds.bak");
     let key_file = manager.dir.join("kinds.key");
@@ -81,8 +63,14 @@ pub fn stored_kinds(manager: &Host) -> BTreeSet<String> {
     skep(manager, &format!("swarm backup -q {files}"));
     let (_, store) = skep_manager::backup::open(&fs::read(&file).unwrap(), &key).unwrap();
     fs::remove_file(&file).unwrap();
-    let kinds = store.resources.iter().map(|record| record.kind.clone());
-    let notes = store.volumes.iter().flat_map(notes::all);
+    (store.resources, store.volumes)
+}
+
+/// The kinds of the store's records, and the keys of the notes on its volumes.
+pub fn stored_kinds(manager: &Host) -> BTreeSet<String> {
+    let (records, volumes) = stored(manager);
+    let kinds = records.iter().map(|record| record.kind.clone());
+    let notes = volumes.iter().flat_map(notes::all);
     kinds.chain(notes.map(|(key, _)| key.to_owned())).collect()
 }
 

@@ -1,13 +1,20 @@
-//! What a release stored is opened by today's program, and what it offered is offered: `tests/released`
-//! has a data root that the release filled, its answers about all that is in there, and the list.
+//! Today's program opens what each release has stored, and offers what the newest one's manual shows. `tests/released` has
+//! data roots that the releases have filled, their answers about that data, and the list of offers.
+//!
+//! `SKEP_RECORD_WITH=PROGRAM` records the newest release's archives with a build of that commit.
 
+mod automation;
 pub mod features;
 mod kinds;
+mod manual;
 mod offers;
 mod projects;
 pub mod record;
+mod record_automation;
+mod record_recovery;
 mod record_stacks;
 mod record_store;
+mod recovery;
 mod same;
 mod stacks;
 mod store;
@@ -20,6 +27,7 @@ use serde_json::Value;
 use skep_testkit::{Host, Lab, LabSpec, eventually};
 
 const RELEASES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/released");
+const NEWEST_RELEASE: &str = "e649abcf";
 /// The folder that paths in the archives begin with.
 const RECORDED_AT: &str = "/tmp/skep-released";
 
@@ -49,6 +57,33 @@ fn what_0f2f22c3_stored_is_there_whole() {
 #[test]
 fn what_e76a3f7f_stored_is_there_whole() {
     is_there_whole("e76a3f7f", the_dashboard_user_is_there);
+}
+
+#[test]
+fn what_e649abcf_stored_is_there_whole() {
+    is_there_whole("e649abcf", the_dashboard_user_is_there);
+}
+
+fn archive(release: &str, name: &str) -> String {
+    format!("{RELEASES}/{release}/{name}.tar.gz")
+}
+
+/// Records an archive of the newest release, if `SKEP_RECORD_WITH` names its program.
+fn record_on_request(name: &str, record: fn(&Path, &str)) {
+    if let Some(program) = std::env::var_os("SKEP_RECORD_WITH") {
+        record(Path::new(&program), &archive(NEWEST_RELEASE, name));
+    }
+}
+
+/// Puts an archive's files where the lab's daemons find them.
+fn unpack_into(lab: &Lab, release: &str, name: &str) {
+    tar(&["-xzf", &archive(release, name)], lab.dir());
+    features::replace_path(lab.dir(), RECORDED_AT, lab.dir().to_str().unwrap());
+}
+
+/// An answer of the release, from the unpacked archive.
+fn recorded(lab: &Lab, name: &str) -> String {
+    fs::read_to_string(lab.dir().join("answers").join(name)).unwrap()
 }
 
 fn the_dashboard_user_is_there(host: &Host) {
@@ -96,7 +131,7 @@ fn is_there_whole(release: &str, further: impl FnOnce(&Host)) {
 /// Puts the files where a daemon of this host finds them. Records of mounts name the data root, and so do the links
 /// from layers to what a build made.
 fn unpack(release: &str, dir: &Path) {
-    tar(&["-xzf", &format!("{RELEASES}/{release}/data.tar.gz")], dir);
+    tar(&["-xzf", &archive(release, "data")], dir);
     features::replace_path(dir, RECORDED_AT, dir.to_str().unwrap());
 }
 

@@ -1,6 +1,7 @@
-//! The list of what the program offers, held against those of the releases: it may grow, not shrink.
+//! The program offers everything that the manual of the newest release shows.
 
 use std::collections::BTreeSet;
+use std::fs;
 use std::io::{Read as _, Write as _};
 use std::os::unix::net::UnixStream;
 use std::time::Duration;
@@ -9,34 +10,8 @@ use serde_json::json;
 use skep::settings::{file, flags};
 use skep_testkit::{Host, Lab, LabSpec, get_in};
 
-/// The commit of each release, and its list.
-const OFFERED: [(&str, &str); 5] = [
-    (
-        "0e389ec",
-        include_str!("../../../../tests/released/0e389ec/offers.txt"),
-    ),
-    (
-        "10b1e0c7",
-        include_str!("../../../../tests/released/10b1e0c7/offers.txt"),
-    ),
-    (
-        "be4ad317",
-        include_str!("../../../../tests/released/be4ad317/offers.txt"),
-    ),
-    (
-        "0f2f22c3",
-        include_str!("../../../../tests/released/0f2f22c3/offers.txt"),
-    ),
-    (
-        "e76a3f7f",
-        include_str!("../../../../tests/released/e76a3f7f/offers.txt"),
-    ),
-];
-
-/// The lines of a list, without its comments.
-fn lines(list: &str) -> impl Iterator<Item = &str> {
-    list.lines().filter(|line| !line.starts_with('#'))
-}
+use crate::released::RELEASES;
+use crate::released::manual::Manual;
 
 /// What tables of the code say.
 fn tables() -> Vec<String> {
@@ -88,11 +63,9 @@ fn answer(host: &Host, method: &str, path: &str) -> String {
     text.lines().filter(is_dated).collect::<Vec<_>>().join("\n")
 }
 
-/// The routes of all lists that the API has.
-fn routes(host: &Host) -> Vec<String> {
-    let offered = OFFERED.iter().flat_map(|(_, list)| lines(list));
-    let offered: BTreeSet<&str> = offered.filter(|line| line.starts_with("route ")).collect();
-    let is_there = |line: &&str| {
+/// Those of the routes that the API has.
+fn routes(host: &Host, wanted: &BTreeSet<String>) -> Vec<String> {
+    let is_there = |line: &&String| {
         let (method, path) = line["route ".len()..].split_once(' ').unwrap();
         let parts = path.split('/');
         let path: Vec<&str> = parts
@@ -100,16 +73,13 @@ fn routes(host: &Host) -> Vec<String> {
             .collect();
         answer(host, method, &path.join("/")) != answer(host, method, "/no/such/route")
     };
-    offered
-        .into_iter()
-        .filter(is_there)
-        .map(str::to_owned)
-        .collect()
+    let routes = wanted.iter().filter(|line| line.starts_with("route "));
+    routes.filter(is_there).cloned().collect()
 }
 
-/// `SKEP_RECORD=1` writes the list of the last release again, when it is made. New routes are added to it by hand.
+/// `SKEP_RECORD=1` adds what today's manual shows to the list, for a new release.
 #[test]
-fn all_that_was_offered_is_offered() {
+fn all_that_the_released_manual_shows_is_offered() {
     let mut spec = LabSpec::new(env!("CARGO_BIN_EXE_skep"), 1);
     spec.daemon_flags = vec!["--metrics-addr".into(), "127.0.0.1:9323".into()];
     let mut lab = Lab::new(&spec).unwrap();
@@ -118,19 +88,25 @@ fn all_that_was_offered_is_offered() {
     let init = json!({"ListenAddr": "0.0.0.0:2377", "AdvertiseAddr": host.address.to_string(), "Spec": {}});
     let answer = host.api("POST", "/swarm/init", Some(&init)).unwrap();
     assert_eq!(answer.status, 200, "{}", answer.text());
-    let lists = [tables(), metrics(host), routes(host)];
-    let today: BTreeSet<String> = lists.into_iter().flatten().collect();
-    let [.., (newest, list)] = OFFERED;
+    let path = format!("{RELEASES}/offers.txt");
+    let list = fs::read_to_string(&path).unwrap();
+    let (comments, lines): (Vec<&str>, Vec<&str>) =
+        list.lines().partition(|line| line.starts_with('#'));
+    let mut wanted = BTreeSet::from_iter(lines.into_iter().map(str::to_owned));
+    let mut today = BTreeSet::from_iter(tables().into_iter().chain(metrics(host)));
     if std::env::var_os("SKEP_RECORD").is_some() {
-        let comments = list.lines().filter(|line| line.starts_with('#'));
-        let lines = comments.chain(today.iter().map(String::as_str));
-        let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/released");
-        let text = lines.collect::<Vec<_>>().join("\n") + "\n";
-        std::fs::write(format!("{folder}/{newest}/offers.txt"), text).unwrap();
-        return;
+        let manual = Manual::read();
+        wanted.extend(today.iter().filter(|line| manual.shows(line)).cloned());
+        wanted.extend(manual.routes());
+        let lines = comments
+            .into_iter()
+            .chain(wanted.iter().map(String::as_str));
+        fs::write(path, Vec::from_iter(lines).join("\n") + "\n").unwrap();
     }
-    for (release, list) in OFFERED {
-        let gone: Vec<&str> = lines(list).filter(|line| !today.contains(*line)).collect();
-        assert!(gone.is_empty(), "offered by {release} and gone: {gone:#?}");
-    }
+    today.extend(routes(host, &wanted));
+    let gone = Vec::from_iter(wanted.difference(&today));
+    assert!(
+        gone.is_empty(),
+        "released, and no longer offered: {gone:#?}"
+    );
 }

@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use serde_json::json;
+use serde_json::{Value, json};
 use skep_testkit::csi::{DRIVER, Storage};
 use skep_testkit::{ChildGuard, Cluster, Host, Lab, eventually};
 
@@ -15,6 +15,7 @@ use crate::released::features::{
     start,
 };
 use crate::released::kinds::{await_kinds, stored_kinds};
+use crate::released::store::get;
 use crate::released::{RECORDED_AT, RELEASES, tar};
 
 /// Its registry refuses connections, so the name resolves to the local image at once.
@@ -36,8 +37,6 @@ pub fn record(program: &Path, archive: &str) {
     // Not the standard cluster: a replicated volume needs two hosts, and each one makes the archive larger.
     let mut cluster = Cluster::managers(1).workers(1).start(program).unwrap();
     let dir = cluster.dir().to_owned();
-    fs::create_dir(dir.join("answers")).unwrap();
-    let keep = |name: &str, text: &str| fs::write(dir.join("answers").join(name), text).unwrap();
     fs::write(
         dir.join("backup.env"),
         format!("RESTIC_PASSWORD={PASSWORD}\n"),
@@ -48,8 +47,8 @@ pub fn record(program: &Path, archive: &str) {
     let manager = &cluster.hosts[0];
     images_and_plugin(&cluster);
     add_user(manager, program);
-    keep("pushed", &push(manager));
-    keep("backup", &replicated_volume(&cluster));
+    keep(&cluster, "pushed", &push(manager));
+    keep(&cluster, "backup", &replicated_volume(&cluster));
     let secret = ["secret", "create", "storage", "-"];
     manager.docker_with_input(&secret, b"let me in").ok();
     let storage = Storage::new(&dir.join("storage")).unwrap();
@@ -64,21 +63,26 @@ pub fn record(program: &Path, archive: &str) {
         let shown = docker(manager, "volume inspect block");
         shown.contains("VolumeID").then_some(()).ok_or(shown)
     });
-    keep("certificate", &order_certificate(&cluster));
+    keep(&cluster, "certificate", &order_certificate(&cluster));
     for (path, name) in ANSWERS {
         keep(
+            &cluster,
             &format!("{name}.json"),
             &manager.api("GET", path, None).unwrap().text(),
         );
     }
     for host in &cluster.hosts {
-        keep(&format!("metrics-{}", host.name), &metrics(host).join("\n"));
+        keep(
+            &cluster,
+            &format!("metrics-{}", host.name),
+            &metrics(host).join("\n"),
+        );
     }
     await_kinds(manager, &KINDS, true);
     pack(&mut cluster, archive, &["backups", "backup.env"]);
 }
 
-/// Stops both hosts, and archives their data, the answers, the list of stored kinds and the `further` paths.
+/// Stops all hosts, and archives the data of those that have any, the answers, the list of stored kinds and the `further` paths.
 pub fn pack(cluster: &mut Lab, archive: &str, further: &[&str]) {
     let dir = cluster.dir().to_owned();
     let kinds = Vec::from_iter(stored_kinds(&cluster.hosts[0]));
@@ -91,15 +95,29 @@ pub fn pack(cluster: &mut Lab, archive: &str, further: &[&str]) {
     let forget = "find host*/data/containers -maxdepth 2 -name resolv.conf \
         -exec sed -i 's/^nameserver .*/nameserver 192.0.2.53/' {} +";
     run(Command::new("sh").args(["-c", forget]).current_dir(&dir));
-    let args = [
-        "--sparse",
-        "-czf",
-        archive,
-        "answers",
-        "host1/data",
-        "host2/data",
-    ];
-    tar(&[&args, further].concat(), &dir);
+    let hosts = cluster
+        .hosts
+        .iter()
+        .filter(|host| host.data_root().exists());
+    let roots = Vec::from_iter(hosts.map(|host| format!("{}/data", host.name)));
+    let mut args = vec!["--sparse", "-czf", archive, "answers"];
+    args.extend(roots.iter().map(String::as_str));
+    args.extend(further);
+    tar(&args, &dir);
+}
+
+/// Stores the manager's answers for these paths in `answers/all.json`.
+pub fn keep_answers<'a>(lab: &Lab, paths: impl IntoIterator<Item = &'a str>) {
+    let answers = paths
+        .into_iter()
+        .map(|path| (path, get(&lab.hosts[0], path)));
+    keep(lab, "all.json", &Value::from_iter(answers).to_string());
+}
+
+pub fn keep(lab: &Lab, name: &str, text: &str) {
+    let answers = lab.dir().join("answers");
+    fs::create_dir_all(&answers).unwrap();
+    fs::write(answers.join(name), text).unwrap();
 }
 
 pub fn add_user(manager: &Host, program: &Path) {
@@ -109,7 +127,7 @@ pub fn add_user(manager: &Host, program: &Path) {
         "user",
         "add",
         "ann",
-        "--role=operates",
+        "--role=operator",
         "--password-stdin",
     ];
     let mut add_user = manager.inside(program.to_str().unwrap());

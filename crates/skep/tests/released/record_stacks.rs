@@ -1,9 +1,7 @@
 //! Records the archive of [`crate::released::stacks`] with a released program. Needs `gcc`.
 
-use std::fs;
 use std::path::Path;
 
-use serde_json::Value;
 use skep_testkit::{ChildGuard, Cluster, Host, Lab, eventually};
 
 use crate::command_line::words;
@@ -11,7 +9,7 @@ use crate::local_data::request_move;
 use crate::released::features::{PASSWORD, await_primary, docker, skep};
 use crate::released::kinds::await_kinds;
 use crate::released::projects::{Client, PROJECTS, Projects};
-use crate::released::record::{IMAGE, certify_for_a_century, images, pack};
+use crate::released::record::{IMAGE, certify_for_a_century, images, keep_answers, pack};
 use crate::released::stacks::{ANSWERS, await_swarm_backups, write_to_volume};
 use crate::released::store::{await_task, get};
 
@@ -33,8 +31,6 @@ const KINDS: [&str; 12] = [
 pub fn record(program: &Path, archive: &str) {
     // Not the standard cluster: two hosts suffice for moves and replicas, and each one makes the archive larger.
     let mut cluster = Cluster::managers(1).workers(1).start(program).unwrap();
-    let answers = cluster.dir().join("answers");
-    fs::create_dir(&answers).unwrap();
     let projects = Projects::mount(&cluster);
     images(&cluster);
     certify_for_a_century(&mut cluster, &[]);
@@ -54,12 +50,10 @@ pub fn record(program: &Path, archive: &str) {
     // Last, because the search for its directory is stored only for a minute.
     project_from_a_laptop(&projects, &cluster);
     await_kinds(manager, &KINDS, true);
-    let all: Value = ANSWERS
-        .into_iter()
-        .chain(["/services", "/history"])
-        .map(|path| (path, get(manager, path)))
-        .collect();
-    fs::write(answers.join("all.json"), all.to_string()).unwrap();
+    keep_answers(
+        &cluster,
+        ANSWERS.into_iter().chain(["/services", "/history"]),
+    );
     pack(&mut cluster, archive, &["laptop", "projects"]);
 }
 

@@ -3,20 +3,19 @@
 use std::fs;
 use std::path::Path;
 
-use serde_json::Value;
 use skep_testkit::{ChildGuard, Host, Lab, LabSpec, eventually};
 
 use crate::released::features::{docker, skep, start};
 use crate::released::kinds::await_kinds;
 use crate::released::record::{
-    IMAGE, add_user, certify, certify_for_a_century, images, pack, push,
+    IMAGE, add_user, certify, certify_for_a_century, images, keep, keep_answers, pack, push,
 };
 use crate::released::store::{
     ANSWERS, address_plugin, await_run, await_task, flags, get, manifest_status,
 };
 
 /// The second file ends the line, so that it is logged.
-const PRINT_VARIABLES: &str = "/proc/self/environ /etc/hostname";
+pub const PRINT_VARIABLES: &str = "/proc/self/environ /etc/hostname";
 const KINDS: [&str; 16] = [
     "skep.address-lease",
     "skep.auth-ports",
@@ -38,9 +37,6 @@ const KINDS: [&str; 16] = [
 
 pub fn record(program: &Path, archive: &str) {
     let mut lab = Lab::new(&LabSpec::new(program, 2)).unwrap();
-    let answers = lab.dir().join("answers");
-    fs::create_dir(&answers).unwrap();
-    let keep = |name: &str, text: &str| fs::write(answers.join(name), text).unwrap();
     swarm_with_small_subnets(&mut lab);
     images(&lab);
     certify_for_a_century(&mut lab, &flags());
@@ -50,11 +46,11 @@ pub fn record(program: &Path, archive: &str) {
     let _listener = routes(manager);
     networks(manager);
     hooks(manager);
-    keep("pinned", &pinned_image_and_secret_variable(manager));
+    keep(&lab, "pinned", &pinned_image_and_secret_variable(manager));
     add_user(manager, program);
     let digest = push(manager);
     assert_eq!(manifest_status(manager, "DELETE", &digest), "202");
-    keep("deleted", &digest);
+    keep(&lab, "deleted", &digest);
     // The request stays, because the service never has all of its tasks.
     create(
         manager,
@@ -67,18 +63,14 @@ pub fn record(program: &Path, archive: &str) {
     skep(manager, "service update -q --force report");
     await_run(manager, "report", "succeeded");
     await_kinds(manager, &KINDS, true);
-    let all: Value = ANSWERS
-        .into_iter()
-        .map(|path| (path, get(manager, path)))
-        .collect();
-    keep("all.json", &all.to_string());
+    keep_answers(&lab, ANSWERS);
     // After the answers, because each tick changes the service.
     schedule(manager, "ticker", "every 3s");
     await_run(manager, "ticker", "succeeded");
     pack(&mut lab, archive, &["host1/addresses/given"]);
 }
 
-fn create(manager: &Host, name_and_flags: &str, arguments: &str) {
+pub fn create(manager: &Host, name_and_flags: &str, arguments: &str) {
     let line =
         format!("service create -d --restart-delay 1s --name {name_and_flags} {IMAGE} {arguments}");
     skep(manager, line.trim_end());

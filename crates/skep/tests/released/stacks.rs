@@ -1,21 +1,18 @@
 //! The records of releases, local data, histories and swarm backups, with a synchronous volume, and the files that nodes keep
 //! of Compose projects. A release and a move were unfinished when the hosts stopped.
-//!
-//! `SKEP_RECORD_WITH=PROGRAM` records the archive again with a build of that commit.
 
 use std::fs::{self, File};
 use std::io::Write as _;
-use std::path::Path;
 
 use serde_json::{Value, json};
 use skep_testkit::{Host, Lab, LabSpec, eventually};
 
 use crate::released::features::{
-    all_records_are_readable, await_answer, await_primary, docker, replace_path, skep, start,
+    all_records_are_readable, await_answer, await_primary, docker, skep, start,
 };
 use crate::released::projects::{Client, PROJECTS, Projects};
 use crate::released::store::{await_task, get};
-use crate::released::{RECORDED_AT, RELEASES, same, tar};
+use crate::released::{record_on_request, record_stacks, recorded, same, unpack_into};
 
 /// The paths whose recorded answers stay as they are, with their lists in the same order.
 pub const ANSWERS: [&str; 8] = [
@@ -50,14 +47,18 @@ pub fn await_swarm_backups(least: usize) {
 
 #[test]
 fn the_stacks_and_local_data_of_e76a3f7f_open_whole_and_continue() {
-    let archive = format!("{RELEASES}/e76a3f7f/stacks.tar.gz");
-    if let Some(program) = std::env::var_os("SKEP_RECORD_WITH") {
-        crate::released::record_stacks::record(Path::new(&program), &archive);
-    }
+    open_and_continue("e76a3f7f");
+}
+
+#[test]
+fn the_stacks_and_local_data_of_e649abcf_open_whole_and_continue() {
+    record_on_request("stacks", record_stacks::record);
+    open_and_continue("e649abcf");
+}
+
+fn open_and_continue(release: &str) {
     let mut lab = Lab::new(&LabSpec::new(env!("CARGO_BIN_EXE_skep"), 2)).unwrap();
-    let dir = lab.dir();
-    tar(&["-xzf", &archive], dir);
-    replace_path(dir, RECORDED_AT, dir.to_str().unwrap());
+    unpack_into(&lab, release, "stacks");
     let projects = Projects::mount(&lab);
     // The worker starts first, because the move to it is given up after three failures.
     lab.hosts.iter_mut().rev().for_each(|host| start(host, &[]));
@@ -74,17 +75,23 @@ fn the_stacks_and_local_data_of_e76a3f7f_open_whole_and_continue() {
     a_failover_loses_no_commit(&mut lab);
 }
 
-fn answers_are_as_they_were(lab: &Lab) {
+/// Compares `/services` and these paths with the archive's `all.json`. Returns that.
+pub fn await_recorded_answers(lab: &Lab, paths: &[&str]) -> Value {
     let manager = &lab.hosts[0];
-    let recorded = fs::read(lab.dir().join("answers/all.json")).unwrap();
-    let recorded: Value = serde_json::from_slice(&recorded).unwrap();
-    await_answer(manager, "/services", &recorded["/services"]);
-    for path in ANSWERS {
+    let answers: Value = serde_json::from_str(&recorded(lab, "all.json")).unwrap();
+    await_answer(manager, "/services", &answers["/services"]);
+    for &path in paths {
         // Within an object, lists are compared by position. These have no ids.
-        let old = json!({path: recorded[path]});
+        let old = json!({path: answers[path]});
         let today = json!({path: get(manager, path)});
         assert_eq!(same::differences(&old, &today, |_| true), [""; 0]);
     }
+    answers
+}
+
+fn answers_are_as_they_were(lab: &Lab) {
+    let manager = &lab.hosts[0];
+    let recorded = await_recorded_answers(lab, &ANSWERS);
     let history = get(manager, "/history");
     let old_events = recorded["/history"].as_array().unwrap();
     assert!(

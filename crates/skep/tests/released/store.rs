@@ -1,21 +1,18 @@
 //! The kinds of records of a release that [`crate::released::features`] lacks, with secret variables, a pinned image and a grown
 //! network. The swarm was restored from a backup, and its worker has been off since.
-//!
-//! `SKEP_RECORD_WITH=PROGRAM` records the newest release's archive again with a build of that commit.
 
 use std::fs;
 use std::os::unix::net::UnixStream;
-use std::path::Path;
 use std::time::SystemTime;
 
 use serde_json::{Value, json};
 use skep_testkit::{ChildGuard, Host, Lab, LabSpec, eventually};
 
 use crate::released::features::{
-    PASSWORD, all_records_are_readable, await_answer, docker, replace_path, skep, start,
+    PASSWORD, all_records_are_readable, await_answer, docker, skep, start,
 };
 use crate::released::kinds::await_kinds;
-use crate::released::{RECORDED_AT, RELEASES, tar};
+use crate::released::{record_on_request, record_store, unpack_into};
 
 /// The paths whose answers are recorded.
 pub const ANSWERS: [&str; 7] = [
@@ -27,10 +24,6 @@ pub const ANSWERS: [&str; 7] = [
     "/services/hooked/runs",
     "/services/refused/runs",
 ];
-
-fn archive(release: &str) -> String {
-    format!("{RELEASES}/{release}/store.tar.gz")
-}
 
 pub fn flags() -> Vec<String> {
     vec!["--registry=:5000".to_owned()]
@@ -126,17 +119,19 @@ fn the_store_of_0f2f22c3_opens_whole_and_its_features_continue() {
 
 #[test]
 fn the_store_of_e76a3f7f_opens_whole_and_its_features_continue() {
-    if let Some(program) = std::env::var_os("SKEP_RECORD_WITH") {
-        crate::released::record_store::record(Path::new(&program), &archive("e76a3f7f"));
-    }
     open_and_continue("e76a3f7f");
+}
+
+#[test]
+fn the_store_of_e649abcf_opens_whole_and_its_features_continue() {
+    record_on_request("store", record_store::record);
+    open_and_continue("e649abcf");
 }
 
 fn open_and_continue(release: &str) {
     let mut lab = Lab::new(&LabSpec::new(env!("CARGO_BIN_EXE_skep"), 2)).unwrap();
     let dir = lab.dir().to_owned();
-    tar(&["-xzf", &archive(release)], &dir);
-    replace_path(&dir, RECORDED_AT, dir.to_str().unwrap());
+    unpack_into(&lab, release, "store");
     let recorded = |name: &str| fs::read_to_string(dir.join("answers").join(name)).unwrap();
     let _plugin = address_plugin(&lab.hosts[0]);
     let started = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs();
