@@ -156,8 +156,8 @@ async fn volumes_without_backup(context: &Context) -> Result<Vec<String>, CliErr
     for node in nodes.as_array().into_iter().flatten() {
         let host = text(node, "/Description/Hostname");
         let path = format!("/nodes/{}/engine/volumes", escape(text(node, "/ID")));
-        // A node that is down, or runs dockerd, is skipped.
         let Ok(answer) = context.client.get(&path).await else {
+            missing.push(format!("perhaps any on {host}, which cannot be asked"));
             continue;
         };
         for volume in answer["Volumes"].as_array().into_iter().flatten() {

@@ -4,10 +4,12 @@ use std::time::{Duration, Instant};
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::json;
+use serde_json::{Value, json};
 use skep_client::escape;
 use skep_objects::release::{Accepted, Release, State};
+use skep_objects::{BACKUP_BEFORE_DEPLOY_LABEL, go_bool};
 
+use super::objects::text;
 use super::typed::decode;
 use crate::context::Context;
 use crate::error::{CliError, ErrorCause, cause_of};
@@ -29,7 +31,34 @@ pub(super) struct Releases<'a> {
 
 /// Whether a manager is a dockerd or an earlier release. A proxy in front of the API may refuse unknown routes too.
 pub(super) fn is_unsupported(error: &CliError) -> bool {
-    matches!(error.status, Some(403 | 405 | 501)) || cause_of(error) == ErrorCause::NoRoute
+    is_blocked(error) || error.status == Some(501) || cause_of(error) == ErrorCause::NoRoute
+}
+
+/// Whether a proxy or an authorization plugin has refused the route. That says nothing about what the managers have.
+pub(super) fn is_blocked(error: &CliError) -> bool {
+    matches!(error.status, Some(403 | 405))
+}
+
+/// Only a release makes the backups that volumes ask for, so these running services cannot be updated one by one. `why` is
+/// the error with which the release was refused.
+pub(super) fn refuse_without_backup<'a>(
+    specs: impl IntoIterator<Item = &'a Value>,
+    why: &CliError,
+) -> Result<(), CliError> {
+    let is_protected = |mount: &&Value| {
+        let label = mount["VolumeOptions"]["Labels"][BACKUP_BEFORE_DEPLOY_LABEL].as_str();
+        label.and_then(go_bool::parse) == Some(true) && mount["ReadOnly"] != true
+    };
+    let mounts_of = |spec: &'a Value| spec["TaskTemplate"]["ContainerSpec"]["Mounts"].as_array();
+    let mut mounts = specs.into_iter().filter_map(mounts_of).flatten();
+    match mounts.find(is_protected) {
+        Some(mount) => Err(CliError::new(format!(
+            "volume {} has the label {BACKUP_BEFORE_DEPLOY_LABEL}, which needs a release, and none can be made: {}",
+            text(mount, "/Source"),
+            why.reason()
+        ))),
+        None => Ok(()),
+    }
 }
 
 impl<'a> Releases<'a> {
@@ -121,6 +150,8 @@ impl<'a> Releases<'a> {
                 release.changed.join(", ")
             ),
         };
+        // They say what a rollback has done to the volumes.
+        let outcome = [&[outcome], &release.warnings[..]].concat().join("\n");
         Err(CliError::new(format!(
             "{}\nRelease {} of stack {stack} did not succeed. {outcome}",
             release.error, release.number

@@ -7,10 +7,10 @@ use serde_json::{Value, json};
 use skep_client::url;
 use skep_objects::api::service::Service;
 use skep_objects::release::{Options, ReleaseRequest, ServiceRequest};
-use skep_objects::{ids::new_id, labels::STACK, service_image::KEEP_IMAGE};
+use skep_objects::{PRE_DEPLOY_LABEL, ids::new_id, labels::STACK, service_image::KEEP_IMAGE};
 
 use super::objects::text;
-use super::releases::{Releases, is_unsupported};
+use super::releases::{Releases, is_unsupported, refuse_without_backup};
 use super::service::{Rollback, wait};
 use super::typed::decode;
 use super::versions::{self, Version};
@@ -126,7 +126,11 @@ impl Rollout<'_> {
             let mut current = self.users(known, version).await?;
             current.retain(|it| it.spec["Labels"][STACK] == stack);
             match self.release(stack, &current).await {
-                Err(error) if is_unsupported(&error) => others.extend(users),
+                Err(error) if is_unsupported(&error) => {
+                    self.refuse_hooks_without_backup(stack, &users, &error)
+                        .await?;
+                    others.extend(users);
+                }
                 result => result?,
             }
         }
@@ -151,6 +155,28 @@ impl Rollout<'_> {
             waited.map_err(|error| CliError::new(format!("service {}: {error}", user.name)))?;
         }
         Ok(())
+    }
+
+    /// A new version runs the hooks of its users, and they may change any volume of the stack.
+    async fn refuse_hooks_without_backup(
+        &self,
+        stack: &str,
+        users: &[&User],
+        why: &CliError,
+    ) -> Result<(), CliError> {
+        if users
+            .iter()
+            .all(|user| user.spec["Labels"][PRE_DEPLOY_LABEL].is_null())
+        {
+            return Ok(());
+        }
+        let services = self.context.client.get("/services").await?;
+        let specs = services
+            .as_array()
+            .into_iter()
+            .flatten()
+            .map(|service| &service["Spec"]);
+        refuse_without_backup(specs.filter(|spec| spec["Labels"][STACK] == stack), why)
     }
 
     async fn release(&self, stack: &str, users: &[User]) -> Result<(), CliError> {

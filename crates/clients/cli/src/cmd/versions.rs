@@ -13,7 +13,7 @@ pub(crate) use skep_objects::VERSION_LABEL;
 pub(crate) use skep_objects::VERSION_OF_LABEL;
 
 use super::objects::text;
-use super::releases::is_unsupported;
+use super::releases::{is_blocked, is_unsupported};
 use super::typed::get;
 use crate::context::Context;
 use crate::error::{CliError, ErrorCause, cause_of};
@@ -189,6 +189,8 @@ pub(crate) async fn remove_superseded(
     let services = context.client.get("/services").await?;
     let mut used = referenced_ids(services.as_array().map_or(&[], Vec::as_slice), kind);
     match get::<Vec<String>>(&context.client, "/stacks/kept-objects").await {
+        // A rollback may need any of them.
+        Err(error) if is_blocked(&error) => return Ok(Vec::new()),
         Err(error) if is_unsupported(&error) => {}
         kept => used.extend(kept?),
     }

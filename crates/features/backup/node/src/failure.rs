@@ -28,6 +28,11 @@ pub enum BackupFailure {
         subpath: String,
         user: String,
     },
+    #[error(
+        "the new node has a volume {volume} that is not from its backups, because a task has started without the data. To \
+         discard that content, run `skep volume restore --force --at {backup:.8} {volume}` on that node, and restart the task"
+    )]
+    NotRecovered { volume: String, backup: String },
     #[error("{what} the volume's files: {source}")]
     Files {
         what: &'static str,
@@ -135,6 +140,7 @@ impl BackupFailure {
             Self::Busy(_)
             | Self::InUse { .. }
             | Self::SubpathInUse { .. }
+            | Self::NotRecovered { .. }
             | Self::Moved
             | Self::Stalled
             | Self::CompanionUnavailable(_) => ErrorKind::Conflict,

@@ -27,6 +27,7 @@ mod retention;
 mod sandbox;
 mod schedule;
 mod scratch;
+mod set_aside;
 mod snapshot;
 mod source;
 mod status;
@@ -34,6 +35,7 @@ mod store;
 mod swarm_images;
 mod swarm_state;
 mod template;
+mod usage;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -2,10 +2,11 @@
 
 use std::fs::File;
 use std::io::{Read as _, Seek as _, SeekFrom};
-use std::path::{Component, Path};
+use std::path::{Component, Path, PathBuf};
 
 use rustix::fs::{Mode, OFlags};
 use skep_image::Progress;
+use skep_objects::api::container::MountPoint;
 use skep_restic::{Backup, DUMP_FILE};
 use tokio_util::sync::CancellationToken;
 
@@ -13,6 +14,7 @@ use super::database::{Script, TRAILER_BYTES};
 use super::restore_request::RestoreRequest;
 use super::sandbox::Sandbox;
 use super::template::Template;
+use super::usage::Usage;
 use super::{BackupFailure, Backups, Result, Target, blocking, close};
 
 /// One backup on its way into a volume.
@@ -69,7 +71,9 @@ impl Backups {
                 if let Some(check) = check {
                     sandbox.check(check).await?;
                 }
-                sandbox.stop().await
+                sandbox.stop().await?;
+                sandbox.remove().await;
+                Ok(())
             };
             let started = job.cancelled.run_until_cancelled(started).await;
             close(content).await;
@@ -87,14 +91,53 @@ impl Backups {
         let (dump, tail) = blocking(take).await?;
         load.check_end(&tail).map_err(BackupFailure::Unusable)?;
         let sandbox = Sandbox::start(&self.0.engine, template, scratch, load).await?;
+        let mut volumes = sandbox.mounts().await?;
+        volumes.retain(|mount| mount.kind == "volume" && mount.rw);
+        let before = measure(&volumes, scratch, &data).await?;
         sandbox.load(load, dump.into()).await?;
+        // Some databases write their files only now.
         sandbox.stop().await?;
-        if is_empty(&data) {
-            return Err(BackupFailure::Unusable(
-                "the volume is empty after the dump was loaded: the database keeps its files elsewhere".to_owned(),
-            ));
+        let after = measure(&volumes, scratch, &data).await?;
+        sandbox.remove().await;
+        let changed = volumes.iter().zip(before.iter().zip(&after));
+        let changed = changed.filter(|(_, (before, after))| before != after);
+        let changed = Vec::from_iter(changed.map(|(mount, _)| mount.destination.as_str()));
+        let own = volumes.iter().filter(|mount| mount.name == scratch);
+        let own = Vec::from_iter(own.map(|mount| mount.destination.as_str()));
+        check_landing(&own, &changed).map_err(BackupFailure::Unusable)
+    }
+}
+
+/// `data` is the directory of the volume `scratch`.
+async fn measure(volumes: &[MountPoint], scratch: &str, data: &Path) -> Result<Vec<Usage>> {
+    let directory = |mount: &MountPoint| {
+        if mount.name == scratch {
+            data.to_owned()
+        } else {
+            PathBuf::from(&mount.source)
         }
-        Ok(())
+    };
+    let directories = Vec::from_iter(volumes.iter().map(directory));
+    blocking(move || Ok(directories.iter().map(|path| Usage::of(path)).collect())).await
+}
+
+/// Only the volume is kept of the temporary container, so the load must have changed it, and no mount within it. `own` are
+/// its paths in the container, and `changed` those of all volumes that the load has written to.
+fn check_landing(own: &[&str], changed: &[&str]) -> std::result::Result<(), String> {
+    let is_own = |path: &&str| own.contains(path);
+    let is_within = |path: &&str| own.iter().any(|own| Path::new(path).starts_with(own));
+    let has_landed = changed.iter().any(is_own);
+    let mut others = changed.iter().copied().filter(|path| !is_own(path));
+    let at = own.join(", ");
+    match others.find(|path| !has_landed || is_within(path)) {
+        Some(other) => Err(format!(
+            "the dump was loaded into the mount {other}, which is not the volume at {at}: the database must keep all its \
+             files in the volume, so mount that at {other}"
+        )),
+        None if has_landed => Ok(()),
+        None => Err(format!(
+            "loading the dump has not changed the volume at {at}: the database keeps its files elsewhere"
+        )),
     }
 }
 
@@ -125,4 +168,24 @@ fn take_dump(folder: &Path, subpaths: &[String]) -> std::io::Result<(File, Vec<u
         }
     }
     Ok((dump, tail))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_load_has_to_change_the_volume_and_no_mount_within_it() {
+        let check = |changed: &[&str]| check_landing(&["/db"], changed);
+        assert_eq!(check(&["/db"]), Ok(()));
+        assert_eq!(check(&["/db", "/db-logs"]), Ok(()));
+        for (changed, named) in [
+            (&["/db/data"][..], "the mount /db/data"),
+            (&["/db", "/db/wal"], "the mount /db/wal"),
+            (&["/other"], "the mount /other"),
+            (&[], "the volume at /db"),
+        ] {
+            assert!(check(changed).unwrap_err().contains(named), "{changed:?}");
+        }
+    }
 }

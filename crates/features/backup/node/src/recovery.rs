@@ -9,8 +9,11 @@ use skep_lease::{ReplicaSet, VolumeRecord as _};
 use skep_manager::local_data::{NodeVolume, is_path};
 use skep_manager::volumes::replicated::{host, named};
 use skep_objects::recovery::{DataSource, LostNode, LostVolume, ReplacementState};
+use skep_objects::swarmkit::Node;
 use skep_restic::{Backup, Choice, Credentials, Replicas};
-use skep_store::View;
+use skep_store::{StoreObject as _, View};
+use time::OffsetDateTime;
+use time::format_description::well_known::Rfc3339;
 
 use super::{BackupFailure, Backups, Result, Target};
 
@@ -73,9 +76,11 @@ impl Backups {
         } = wanted;
         let deployed = DeployedVolume::of(view, name);
         let is_replicated = node.replicated.contains(name);
-        let claims = waiting_claims(view, node).unwrap_or_default();
-        let mut claims = claims
+        let waiting = waiting_claims(view, node);
+        let unreadable = waiting.as_ref().err().map(ToString::to_string);
+        let mut claims = waiting
             .into_iter()
+            .flatten()
             .filter(|claim| claim.source == name)
             .peekable();
         let slot = claims.peek().map(|claim| claim.slot);
@@ -83,13 +88,15 @@ impl Backups {
         services.extend(claims.map(|claim| claim.service));
         let is_awaited = slot.is_some() || node.started_without.contains_key(name);
         let hosts = wanted.replica_hosts();
+        let is_settled = node.data.contains(name) && !is_awaited;
         let source = if !hosts.is_empty() {
             DataSource::Replicas { hosts }
-        } else if !is_replicated && wanted.is_on_successor() {
+        } else if let Some(why) = unreadable {
+            DataSource::Missing { why }
+        } else if is_settled && !is_replicated && wanted.successor_with_volume().is_some() {
+            // Its slot has accepted it. Of any other volume there, only the successor can tell whether it was restored.
             DataSource::Present
-        } else if node.data.contains(name) && !is_awaited
-            || is_replicated && named(view, name).is_none()
-        {
+        } else if is_settled || is_replicated && named(view, name).is_none() {
             return None;
         } else if is_path(name) || deployed.has_foreign_storage() {
             let why = "it is a directory of the host".to_owned();
@@ -166,6 +173,14 @@ impl Backups {
                 )
                 .await;
         }
+        // The successor has the same host name, and may have backed up a volume that a task has created there.
+        let any = Choice {
+            moment: wanted
+                .successor_with_volume()
+                .and_then(joined_at)
+                .unwrap_or_default(),
+            ..any
+        };
         // The volume may have come to the lost node after its last backup.
         let host = reported.map_or_else(|| wanted.node.hostname.clone(), |it| it.host);
         let of_host = match self
@@ -184,17 +199,14 @@ impl Backups {
             found => found?,
         };
         // It may also have moved on since the swarm's backup.
-        match of_host
+        let Some(identity) = of_host
             .identity
             .clone()
             .filter(|_| wanted.node.is_from_backup)
-        {
-            Some(identity) => Ok(self
-                .find(Choice { identity, ..any }, target)
-                .await
-                .unwrap_or(of_host)),
-            None => Ok(of_host),
-        }
+        else {
+            return Ok(of_host);
+        };
+        last_of_history(self.find(Choice { identity, ..any }, target).await, of_host)
     }
 }
 
@@ -213,12 +225,25 @@ impl Wanted<'_> {
         members.into_iter().map(|member| member.host).collect()
     }
 
-    fn is_on_successor(&self) -> bool {
-        let mut nodes = self.view.nodes();
-        nodes.any(|node| {
+    fn successor_with_volume(&self) -> Option<&Node> {
+        let mut nodes = self.view.nodes().map(|node| &**node);
+        nodes.find(|node| {
             let is_successor = !self.is_lost(&node.id) && host(node) == self.node.hostname;
             is_successor && NodeVolume::is_on(self.view, self.name, &node.id)
         })
+    }
+}
+
+fn joined_at(node: &Node) -> Option<String> {
+    let time = OffsetDateTime::from_unix_timestamp(node.created_at()?.seconds).ok()?;
+    time.format(&Rfc3339).ok()
+}
+
+/// The lost host's own last backup serves only if the repository says that the history has no other.
+fn last_of_history(found: Result<Backup>, of_host: Backup) -> Result<Backup> {
+    match found {
+        Err(error) if error.is_no_backup() => Ok(of_host),
+        found => found,
     }
 }
 
@@ -228,4 +253,22 @@ pub(super) fn secret_of(deployed: &DeployedVolume<'_>) -> Result<Option<Credenti
         return Ok(None);
     };
     super::credentials::parse_secret(&name, content).map(Some)
+}
+
+#[cfg(test)]
+mod tests {
+    use skep_restic::FailureKind;
+
+    use super::*;
+
+    #[test]
+    fn a_failed_lookup_never_selects_an_older_backup() {
+        let choose = |kind| {
+            let message = String::new();
+            last_of_history(Err(BackupFailure::Job { kind, message }), Backup::default())
+        };
+        assert!(choose(FailureKind::NotFound).is_ok());
+        assert!(choose(FailureKind::Internal).is_err());
+        assert!(choose(FailureKind::Conflict).is_err());
+    }
 }

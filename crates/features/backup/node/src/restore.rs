@@ -93,8 +93,8 @@ impl Backups {
     async fn replace(&self, job: &Restoring<'_>, volume: &Volume) -> Result<()> {
         let (name, progress) = (&volume.name, job.progress);
         let replicas = self.replicas(name).await?;
-        if job.request.is_rollback {
-            let aside = self.copy_aside(name, job.backup).await?;
+        if job.request.is_rollback && !job.request.is_set_aside {
+            let aside = self.copy_aside(name, &job.backup.id).await?;
             progress.status(format!("The newer data is set aside as the volume {aside}"));
         }
         let size = volume.options.as_ref().and_then(|it| it.get("size"));
@@ -201,8 +201,8 @@ impl Backups {
         Ok(())
     }
 
-    /// Copies the volume to a new local one, and returns its name.
-    async fn copy_aside(&self, volume: &str, restored: &Backup) -> Result<String> {
+    /// Copies the volume to a new local one with `key` in its label, and returns its name.
+    pub(super) async fn copy_aside(&self, volume: &str, key: &str) -> Result<String> {
         self.with_scratch(VolumeCreate::default(), async |scratch| {
             let (content, copy) = (self.open(volume).await?, self.scratch_path(scratch)?);
             blocking(move || {
@@ -212,7 +212,7 @@ impl Backups {
             })
             .await?;
             let aside = self.0.engine.volumes().aside_name(volume);
-            let labels = [(SET_ASIDE_LABEL.to_owned(), restored.id.clone())];
+            let labels = [(SET_ASIDE_LABEL.to_owned(), key.to_owned())];
             self.keep_as(scratch, &aside, labels.into(), "").await?;
             Ok(aside)
         })
@@ -275,7 +275,7 @@ impl Backups {
         Ok(())
     }
 
-    async fn check_unused(&self, volume: &str) -> Result<()> {
+    pub(super) async fn check_unused(&self, volume: &str) -> Result<()> {
         let users = self.running_users(volume).await?;
         let names = users.iter().flat_map(|it| it.names.first());
         let names: Vec<&str> = names.map(|name| name.trim_start_matches('/')).collect();

@@ -9,7 +9,7 @@ use skep_restic::{Backup, Choice, Outcome, Task};
 use super::database::Database;
 use super::policy::Labels;
 use super::template::ServiceTask;
-use super::{BackupFailure, Backups, Result, Target};
+use super::{BackupFailure, Backups, Result, Target, blocking};
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct RestoreRequest {
@@ -22,6 +22,8 @@ pub(crate) struct RestoreRequest {
     pub force: bool,
     /// Keep a copy of the volume's present content, and make the restored backup its last one.
     pub is_rollback: bool,
+    /// The caller has had that copy made.
+    pub is_set_aside: bool,
     /// Those that the volume gets if it is created.
     pub labels: Labels,
     /// What the labels of the backup's volume say.
@@ -64,5 +66,40 @@ impl Backups {
             Outcome::List(mut found) => found.pop().ok_or(BackupFailure::Broken),
             _ => Err(BackupFailure::Broken),
         }
+    }
+
+    /// For a recovery that finds the volume on the new node: whether it has the data. Its name is no proof, since any task
+    /// that mounts it creates it. If it has other content, that is an error, and never overwritten.
+    pub(super) async fn is_recovered(
+        &self,
+        request: &RestoreRequest,
+        target: &Target,
+    ) -> Result<bool> {
+        let volumes = self.0.engine.volumes();
+        let volume = &request.volume;
+        if volumes.origin(volume).as_deref() == Some(RESTORED) {
+            return Ok(true);
+        }
+        // A restore into an existing volume gives it the backup's identity.
+        let backup = self.choose(&request.choice, target).await?;
+        if backup.identity.is_some() && backup.identity == volumes.identity(volume) {
+            return Ok(true);
+        }
+        let is_used = !volumes.users_of(volume).is_empty();
+        let content = self.open(volume).await?;
+        let has_no_files = blocking(move || {
+            Ok(content
+                .path()
+                .read_dir()
+                .is_ok_and(|mut entries| entries.next().is_none()))
+        })
+        .await?;
+        if has_no_files && !is_used {
+            return Ok(false);
+        }
+        Err(BackupFailure::NotRecovered {
+            volume: volume.clone(),
+            backup: backup.id,
+        })
     }
 }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use skep_engine::{Engine, LogOptions};
+use skep_objects::api::container::MountPoint;
 use tokio::time::{Instant, sleep};
 
 use super::command::{self, Writer};
@@ -105,12 +106,21 @@ impl<'a> Sandbox<'a> {
         }
     }
 
-    /// Stops the server as its service would be stopped, and removes the container.
-    pub async fn stop(self) -> Result<()> {
+    /// Also those that the image asks for.
+    pub async fn mounts(&self) -> Result<Vec<MountPoint>> {
+        Ok(self.engine.inspect(&self.container.id, false).await?.mounts)
+    }
+
+    /// Stops the server as its service would be stopped.
+    pub async fn stop(&self) -> Result<()> {
         let timeout = (!self.has_server).then_some(0);
         self.engine.stop(&self.container.id, None, timeout).await?;
-        remove_container(self.engine, &self.container.id).await;
         Ok(())
+    }
+
+    /// With its anonymous volumes.
+    pub async fn remove(self) {
+        remove_container(self.engine, &self.container.id).await;
     }
 
     async fn run(&self, script: &Script, step: Step, input: Option<tokio::fs::File>) -> Result<()> {

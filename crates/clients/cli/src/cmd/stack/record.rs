@@ -6,7 +6,7 @@ use skep_objects::api::node::Node;
 use skep_objects::stack::{Files, Stack, Survey, SurveyRequest, shown};
 
 use super::checked_name;
-use crate::cmd::releases::{Releases, is_unsupported};
+use crate::cmd::releases::{Releases, is_blocked, is_unsupported};
 use crate::cmd::typed::get;
 use crate::context::Context;
 use crate::error::CliError;
@@ -37,6 +37,15 @@ pub(super) async fn survey(
     {
         Ok(survey) => Ok(Some(survey)),
         Err(error) if !is_unsupported(&error) => Err(CliError::new(error.reason())),
+        // The managers may have the data of these paths in volumes, which the services would no longer mount.
+        Err(error)
+            if is_blocked(&error) && request.dialect.is_project() && !request.mounts.is_empty() =>
+        {
+            Err(CliError::new(format!(
+                "cannot tell where the files of stack {stack} are: {}",
+                error.reason()
+            )))
+        }
         Err(error) if request.files == Some(Files::Copy) => Err(CliError::new(format!(
             "--files copy needs a newer skep on all nodes: {}",
             error.reason()

@@ -16,7 +16,7 @@ use super::project::Prepared;
 use super::services::{Deployment, find, keep_image};
 use super::{of_stack, remove};
 use crate::cmd::objects::text;
-use crate::cmd::releases::{Releases, in_time, is_unsupported};
+use crate::cmd::releases::{Releases, in_time, is_unsupported, refuse_without_backup};
 use crate::cmd::typed::decode;
 use crate::compose::{IMAGE_LABEL, Stack};
 use crate::context::Context;
@@ -122,6 +122,11 @@ pub(super) async fn check(
                     error.reason()
                 )));
             }
+            let updated = stack.services.iter();
+            refuse_without_backup(
+                updated.filter(|wanted| find(running, wanted).is_some()),
+                &error,
+            )?;
             if error.status == Some(501) {
                 context.warn(&format!(
                     "WARNING: the services are updated one by one, because {}",

@@ -58,6 +58,13 @@ const ROUTES: &[Route] = &[
         |call, volume| Box::pin(restore::test(call, volume)),
     )
     .early(),
+    Route::audited(
+        "POST volumes/*/set-aside",
+        Role::Operator,
+        |it| format!("prepared a restore of the volume {}", it.name),
+        |call, volume| Box::pin(restore::set_aside(call, volume)),
+    )
+    .early(),
     Route::unaudited("GET swarm/recovery", Role::Admin, |call, _| {
         Box::pin(recovery::plan(call))
     }),
@@ -128,8 +135,9 @@ async fn forward(mut call: Call, node: &str, root: &str) -> Result<Response> {
     if !has_progress || !response.status().is_success() {
         return Ok(response);
     }
-    // The client would otherwise blame its own connection.
-    let lost = serde_json::json!({"error": LOST_NODE, "errorDetail": {"message": LOST_NODE}});
+    // The client would otherwise blame its own connection. The code says that the node may have done the work all the same.
+    let code = http::StatusCode::BAD_GATEWAY.as_u16();
+    let lost = serde_json::json!({"error": LOST_NODE, "errorDetail": {"code": code, "message": LOST_NODE}});
     let mut is_lost = false;
     let chunks = response
         .into_body()

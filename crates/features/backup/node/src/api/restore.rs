@@ -1,4 +1,4 @@
-//! `POST /volumes/NAME/restore` and `/test-restore`.
+//! `POST /volumes/NAME/restore`, `/test-restore` and `/set-aside`.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use skep_restic::Choice;
 use skep_store::records::Protobuf;
 
 use super::deployed::Deployed;
-use super::{answer, forward, node_for};
+use super::{QUEUE_TIMEOUT, answer, forward, node_for};
 use crate::Backups;
 use crate::database::Database;
 use crate::restore_request::RestoreRequest;
@@ -90,6 +90,7 @@ async fn request_of(call: &Call, volume: &str, deployed: Deployed) -> Result<Res
         part: query.get("path").into(),
         force: query.flag("force"),
         is_rollback: query.flag("rollback"),
+        is_set_aside: query.flag("isSetAside"),
         labels: deployed.labels,
         database: Database::read(&labels),
         service: deployed.service,
@@ -97,14 +98,23 @@ async fn request_of(call: &Call, volume: &str, deployed: Deployed) -> Result<Res
 }
 
 /// The last line has the backup. With `ifMissing`, a volume that exists is left as it is, and there is no such line.
+/// With `recovery` too, that needs proof that it was restored.
 pub(super) async fn restore(call: Call, volume: &str) -> Result<Response> {
     let (call, deployed) = match route(call, volume, Search::OfServices).await? {
         Handler::Forwarded(response) => return Ok(response),
         Handler::Here(parts) => *parts,
     };
     let backups = call.api.state::<Backups>()?;
-    backups.await_unlocked(volume, CLEANUP_TIMEOUT).await;
-    if call.query.flag("ifMissing") && call.api.engine.volumes().stored(volume).is_some() {
+    // A rollback that fails here may leave its stack half restored, so it also waits for a scheduled backup.
+    let timeout = if call.query.flag("rollback") {
+        QUEUE_TIMEOUT
+    } else {
+        CLEANUP_TIMEOUT
+    };
+    backups.await_unlocked(volume, timeout).await;
+    let is_kept =
+        call.query.flag("ifMissing") && call.api.engine.volumes().stored(volume).is_some();
+    if is_kept && !call.query.flag("recovery") {
         return answer(|_, _| async { Ok(()) }).await;
     }
     let target = deployed
@@ -112,6 +122,10 @@ pub(super) async fn restore(call: Call, volume: &str) -> Result<Response> {
         .await?;
     let request = request_of(&call, volume, deployed).await?;
     answer(|progress, cancelled| async move {
+        if is_kept && backups.is_recovered(&request, &target).await? {
+            progress.status(format!("{} is restored already", request.volume));
+            return Ok(());
+        }
         let restored = backups.restore(&request, target, &progress, cancelled);
         let backup = restored.await?;
         if backup.incomplete {
@@ -138,6 +152,35 @@ pub(super) async fn test(call: Call, volume: &str) -> Result<Response> {
     answer(|progress, cancelled| async move {
         let tested = backups.test_restore(&request, Ok(target), &progress, cancelled);
         progress.aux(serde_json::to_value(tested.await?).unwrap_or_default());
+        Ok(())
+    })
+    .await
+}
+
+/// The last line has the copy's name, or with `check` its size.
+pub(super) async fn set_aside(call: Call, volume: &str) -> Result<Response> {
+    if let Some(node) = node_for(&call, volume, Search::OfServices).await? {
+        return forward(call, &node, "volumes").await;
+    }
+    let backups = call.api.state::<Backups>()?;
+    let key = call.query.get("key").to_owned();
+    let is_check = call.query.flag("check");
+    let other_bytes = call.query.strict::<u64>("otherBytes")?.unwrap_or_default();
+    if !is_check {
+        if key.is_empty() {
+            return Err(ApiError::invalid("the parameter key is required"));
+        }
+        // An earlier request may still be copying.
+        backups.await_unlocked(volume, QUEUE_TIMEOUT).await;
+    }
+    let volume = volume.to_owned();
+    answer(|progress, _| async move {
+        let copy = if is_check {
+            backups.check_set_aside(&volume, &key, other_bytes).await?
+        } else {
+            backups.set_aside(&volume, &key).await?
+        };
+        progress.aux(serde_json::to_value(copy).unwrap_or_default());
         Ok(())
     })
     .await

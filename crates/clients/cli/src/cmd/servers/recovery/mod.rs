@@ -164,6 +164,7 @@ impl Recovery<'_> {
             ("from", repository),
             ("moment", id),
             ("ifMissing", "1"),
+            ("recovery", "1"),
         ];
         let path = url(
             &format!("/volumes/{}/restore", escape(&local_name(volume))),
