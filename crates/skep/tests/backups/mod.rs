@@ -6,6 +6,7 @@ mod dumps;
 mod files;
 mod manual;
 mod policy;
+mod proof;
 mod rebuild;
 mod releases;
 mod replicated;

@@ -5,6 +5,7 @@
 mod backups;
 mod hooks;
 mod local_data;
+mod release_data;
 mod releases;
 mod schedules;
 mod swarm;

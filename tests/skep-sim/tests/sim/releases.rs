@@ -3,6 +3,7 @@
 use skep_objects::ids::new_id;
 use skep_objects::release::State::{self, Failed, Running, Succeeded, Superseded};
 use skep_objects::release::{Condition, Dependencies, Options, RollbackRequest};
+use skep_objects::stack::{Dialect, ProjectMount, SurveyRequest};
 use skep_objects::swarmkit::ServiceSpec;
 use skep_objects::{PRE_DEPLOY_LABEL, SCHEDULE_LABEL, labels};
 use skep_releases::messages::{Action, Deployment};
@@ -10,12 +11,13 @@ use skep_store::records::Protobuf;
 
 use crate::swarm::{
     LAST_LINES, STACK, Swarm, container_of, job, service, simulate, with_elections,
+    with_local_volumes,
 };
 
-type Entry = (Protobuf<ServiceSpec>, Option<Dependencies>);
+pub type Entry = (Protobuf<ServiceSpec>, Option<Dependencies>);
 
 /// Reads `NAME=IMAGE`, with the words `hook`, `bad-hook`, `crashes`, `job`, `bad-schedule` and `needs:NAME` after it.
-fn entry(text: &str) -> Entry {
+pub fn entry(text: &str) -> Entry {
     let mut words = text.split(' ');
     let (name, image) = words.next().unwrap().split_once('=').unwrap();
     let (mut all, mut needs, mut args) = (
@@ -85,7 +87,7 @@ fn roll_back(swarm: &mut Swarm) -> Result<String, String> {
     Ok(running(swarm))
 }
 
-fn running(swarm: &mut Swarm) -> String {
+pub fn running(swarm: &mut Swarm) -> String {
     swarm.run_for(3);
     let mut images = Vec::from_iter(swarm.running().iter().map(|it| it.image.clone()));
     images.sort();
@@ -292,5 +294,23 @@ fn a_release_that_was_superseded_before_it_had_proven_itself_is_no_target_for_a_
         let states = deploy_atomically(swarm, "web=v3 crashes");
         assert_eq!(states, [Succeeded, Superseded, Failed, Succeeded]);
         assert_eq!(running(swarm), "v1");
+    });
+}
+
+#[test]
+fn a_node_that_does_not_answer_is_not_taken_for_one_without_the_files() {
+    with_local_volumes(&["w1", "w2"], |swarm| {
+        swarm.volumes_of("w2").ignores_searches = true;
+        let survey = Action::Survey(SurveyRequest {
+            dialect: Dialect::Compose,
+            checkout: "/srv/shop".into(),
+            mounts: vec![ProjectMount {
+                path: "data".into(),
+                ..ProjectMount::default()
+            }],
+            ..SurveyRequest::default()
+        });
+        let refusal = swarm.submit(survey).unwrap_err();
+        assert!(refusal.contains("have not answered: w2."), "{refusal}");
     });
 }

@@ -14,10 +14,10 @@ use skep_objects::swarmkit::{
 };
 use skep_store::{StoreObject as _, Tx};
 
-use crate::data;
 use crate::records::{Progress, Result};
 use crate::restored_files;
 use crate::specs::{self, exclusive_resources, normalized};
+use crate::stopped;
 
 pub struct Applier<'a> {
     pub tx: &'a mut Tx,
@@ -58,7 +58,7 @@ impl Applier<'_> {
             }
             None => self.create(spec)?,
         };
-        data::resume(self.tx, self.progress, &id)?;
+        stopped::resume(self.tx, self.progress, &id)?;
         self.features.pre_deploy()?.finish(self.tx, &id)
     }
 

@@ -1,192 +1,52 @@
 //! The data of a release: the backups that it waits for, and their restore by `stack rollback --data`.
 //!
-//! These steps come before all others, so a release whose backup fails has changed nothing.
+//! These steps come before all others, so a release whose backup fails has changed nothing. A rollback takes each step for
+//! all its volumes before the next: it checks them, stops their services, sets their content aside, and restores them.
 
 use std::collections::BTreeSet;
 
-use skep_manager::local_data::DataSlot;
-use skep_manager::support::{ControlError, Hold, KeptBackups, is_live};
-use skep_manager::volumes::replicated::{host, named, state, volume_mounts};
-use skep_objects::swarmkit::{ContainerSpec, Service, ServiceSpec, TaskState, node_status};
-use skep_objects::{BACKUP_BEFORE_DEPLOY_LABEL, go_bool};
+use skep_manager::support::KeptBackups;
+use skep_manager::volumes::replicated::volume_mounts;
+use skep_objects::swarmkit::{Service, ServiceSpec};
 use skep_store::records::{NamedRecord as _, Record as _};
-use skep_store::{StoreObject as _, Tx, TxError, View};
+use skep_store::{StoreObject as _, Tx, View};
 
-use crate::records::{Progress, Result, Specs, Stage, Step, VolumeBackup};
+use crate::records::{Progress, Result, Specs, VolumeBackup};
+use crate::replacement::{Content, Replacement, SetAside};
 use crate::specs::services_of;
-
-const HOLD_REASON: &str = "restore";
+use crate::stopped;
 
 /// What a release has to do before its other steps.
 #[derive(Debug)]
 pub enum DataStep {
     BackUp(VolumeBackup),
-    /// Makes sure that a backup can be read, before anything is stopped for it.
-    Find(VolumeBackup),
+    /// Makes sure that the backups can be read and the nodes have space, before anything is stopped for them. Each has the
+    /// key of its copy, if it needs one.
+    Check(Vec<(VolumeBackup, Option<String>)>),
     /// The tasks of this service have to end first.
     AwaitStop(String),
-    /// With the spec that the volume's service is about to get, whose image loads a dump.
-    Restore(VolumeBackup, Option<Box<ServiceSpec>>),
+    /// With the key of the copy.
+    SetAside(VolumeBackup, String),
+    Restore {
+        backup: VolumeBackup,
+        /// The spec that the volume's service is about to get, whose image loads a dump.
+        spec: Option<Box<ServiceSpec>>,
+        /// No node was asked before, so a refusal proves that the volume has not changed.
+        is_first_attempt: bool,
+    },
 }
 
 /// The result of such a step.
 #[derive(Debug)]
 pub enum Outcome {
-    /// The backup's id, or `None` if the volume does not exist yet.
-    Made(Option<String>),
-    /// The backup's time.
-    Found(String),
-    /// With lines for the log.
-    Restored(Vec<String>),
-}
-
-/// The backups that a deployment of these specs waits for.
-pub fn plan_backups(view: &View, all: &Specs, steps: &[Step]) -> Result<Vec<VolumeBackup>> {
-    let has_hook = steps.iter().any(|step| step.stage == Stage::NeedsHook);
-    let image = |spec: &ServiceSpec| spec.container_spec().map(|it| it.image.clone());
-    let mut backups = Vec::<VolumeBackup>::new();
-    for (name, entry) in &all.services {
-        let Some(service) = view.service_by_name(name) else {
-            continue;
-        };
-        if !has_hook && service.spec.as_ref().and_then(image) == image(&entry.spec.0) {
-            continue;
-        }
-        let container = entry.spec.0.container_spec();
-        for source in container.into_iter().flat_map(protected_sources) {
-            for backup in places(view, service, source)? {
-                let is_same =
-                    |it: &VolumeBackup| it.volume == backup.volume && it.node == backup.node;
-                if !backups.iter().any(is_same) {
-                    backups.push(backup);
-                }
-            }
-        }
-    }
-    Ok(backups)
-}
-
-/// The volumes that the container writes to, and that have the label.
-pub fn protected_sources(container: &ContainerSpec) -> impl Iterator<Item = &str> {
-    container.mounts.iter().filter_map(|mount| {
-        let label = mount
-            .volume_options
-            .as_ref()?
-            .labels
-            .get(BACKUP_BEFORE_DEPLOY_LABEL)?;
-        (go_bool::parse(label)? && !mount.readonly).then_some(mount.source.as_str())
-    })
-}
-
-/// Where a running service has the volumes of one mount. A new mount has none.
-fn places(
-    view: &View,
-    service: &std::sync::Arc<Service>,
-    source: &str,
-) -> Result<Vec<VolumeBackup>> {
-    let place = |volume: &str, slot, node: &str| VolumeBackup {
-        volume: volume.to_owned(),
-        service: service.name().to_owned(),
-        slot,
-        node: node.to_owned(),
-        id: None,
-        is_found: false,
-        is_undone: false,
-    };
-    if volume_mounts(service).all(|mount| mount.source != source) {
-        return Ok(Vec::new());
-    }
-    if named(view, source).is_some() {
-        return Ok(vec![place(source, 0, "")]);
-    }
-    let mut found = Vec::new();
-    for slot in DataSlot::all_of(view, service) {
-        let volume = slot.expand(source);
-        let claim = slot.claim(view, &volume).map_err(TxError::from)?;
-        let claim = claim.filter(|_| slot.is_wanted(view));
-        found.extend(claim.map(|claim| place(&volume, slot.number, &claim.node)));
-    }
-    if found.is_empty() {
-        let tasks = view.tasks_by_service(&service.id);
-        let running = tasks.filter(|it| is_live(it) && it.observed_state() == TaskState::Running);
-        found.extend(running.map(|task| place(source, 0, &task.node_id)));
-    }
-    Ok(found)
-}
-
-/// The release that a rollback with data returns to by default: the good one before the newest that has made backups.
-pub fn default_target<'a>(
-    stack: &str,
-    newest_first: &'a [Progress],
-) -> Result<Option<&'a Progress>> {
-    let has_backups = |release: &Progress| release.backups.iter().any(|it| it.id.is_some());
-    let position = newest_first.iter().position(has_backups);
-    let position = position.ok_or_else(|| no_backups(stack))?;
-    let undone = &newest_first[position];
-    if undone
-        .backups
-        .iter()
-        .all(|backup| backup.is_undone || backup.id.is_none())
-    {
-        return Err(ControlError::Precondition(format!(
-            "the data of release {} was rolled back already. To discard what was written since, name the release to return to: \
-             skep stack rollback --data {stack} NUMBER",
-            undone.release.number
-        )));
-    }
-    Ok(newest_first[position + 1..]
-        .iter()
-        .find(|release| release.is_good()))
-}
-
-fn no_backups(stack: &str) -> ControlError {
-    ControlError::Precondition(format!(
-        "the releases of {stack} that would be undone have made no backup. That needs the label \
-         {BACKUP_BEFORE_DEPLOY_LABEL} on a volume. To restore another backup, use `skep volume restore`"
-    ))
-}
-
-/// For each volume the first backup after the release `target`, with the node that has the volume now.
-pub fn plan_restores(
-    view: &View,
-    newest_first: &[Progress],
-    target: &Progress,
-) -> Result<Vec<VolumeBackup>> {
-    let later = newest_first.iter().rev();
-    let later = later.filter(|it| it.release.number > target.release.number);
-    let mut restores = Vec::<VolumeBackup>::new();
-    for backup in later.flat_map(|release| &release.backups) {
-        let mut backup = backup.clone();
-        let service = view
-            .service_by_name(&backup.service)
-            .filter(|_| backup.slot > 0);
-        if let Some(slot) = service.and_then(|it| DataSlot::of_service(view, it, backup.slot))
-            && let Some(claim) = slot.claim(view, &backup.volume).map_err(TxError::from)?
-        {
-            backup.node = claim.node;
-        }
-        let is_same = |it: &VolumeBackup| it.volume == backup.volume && it.node == backup.node;
-        if backup.id.is_some() && !restores.iter().any(is_same) {
-            refuse_unavailable(view, &backup)?;
-            restores.push(backup);
-        }
-    }
-    if restores.is_empty() {
-        return Err(no_backups(&target.stack));
-    }
-    Ok(restores)
-}
-
-fn refuse_unavailable(view: &View, backup: &VolumeBackup) -> Result<()> {
-    let node = view.node(&backup.node);
-    if backup.node.is_empty() || node.is_some_and(|it| state(it) == node_status::State::Ready) {
-        return Ok(());
-    }
-    let name = node.map_or(backup.node.as_str(), |it| host(it));
-    Err(ControlError::Precondition(format!(
-        "volume {} cannot be restored, because its node {name} is not available",
-        backup.volume
-    )))
+    /// With the backup's id, or `None` if the volume does not exist yet.
+    Made(VolumeBackup, Option<String>),
+    /// With lines for the log, as the next.
+    Checked(Vec<String>),
+    Restored(VolumeBackup, Vec<String>),
+    SetAside(VolumeBackup, SetAside),
+    /// The node has refused the only attempt of a restore.
+    Unchanged(VolumeBackup),
 }
 
 /// Stops the services whose volumes are to be restored. `None` if the release can take its other steps.
@@ -195,19 +55,30 @@ pub fn next_step(tx: &mut Tx, progress: &mut Progress, all: &Specs) -> Result<Op
         progress.log(format!("Backing up volume {}", backup.volume));
         return Ok(Some(DataStep::BackUp(backup)));
     }
-    if let Some(restore) = progress.restores.iter().find(|it| !it.is_found) {
-        return Ok(Some(DataStep::Find(restore.clone())));
-    }
-    let Some(restore) = progress.restores.first().cloned() else {
+    let restores = progress.restores.clone();
+    let Some(first) = restores.first() else {
         return Ok(None);
     };
+    if progress.replacements.stop_id.is_empty() {
+        let release = &progress.release;
+        progress.replacements.stop_id = format!("{}-{}", release.created, release.number);
+    }
+    for restore in &restores {
+        replacement_of(progress, restore);
+    }
+    if restores.iter().any(|restore| !restore.is_found) {
+        let with_key = |restore: &VolumeBackup| {
+            (
+                restore.clone(),
+                progress.replacements.copy_key(restore.id()),
+            )
+        };
+        return Ok(Some(DataStep::Check(
+            restores.iter().map(with_key).collect(),
+        )));
+    }
     for (id, name) in users(tx, progress) {
-        if progress.stopped.insert(id.clone()) {
-            Hold::set(tx, &id, HOLD_REASON, true)?;
-            let live = tx.tasks_by_service(&id).filter(|task| is_live(task));
-            for task in Vec::from_iter(live.map(|task| task.id.clone())) {
-                tx.edit_task(&task, |it| it.set_desired_state(TaskState::Remove))?;
-            }
+        if stopped::stop(tx, progress, &id)? {
             progress.log(format!("Stopping service {name}"));
         }
     }
@@ -221,8 +92,30 @@ pub fn next_step(tx: &mut Tx, progress: &mut Progress, all: &Specs) -> Result<Op
     {
         return Ok(Some(DataStep::AwaitStop(name)));
     }
-    let spec = all.of(&restore.service).ok().cloned().map(Box::new);
-    Ok(Some(DataStep::Restore(restore, spec)))
+    // All copies come first, so that a disk that fills up has changed no volume.
+    for restore in &restores {
+        if replacement_of(progress, restore).copy.is_none()
+            && let Some(key) = progress.replacements.copy_key(restore.id())
+        {
+            return Ok(Some(DataStep::SetAside(restore.clone(), key)));
+        }
+    }
+    let replacement = replacement_of(progress, first);
+    let is_first_attempt = replacement.content == Content::Newer;
+    replacement.content = Content::Unknown;
+    Ok(Some(DataStep::Restore {
+        backup: first.clone(),
+        spec: all.of(&first.service).ok().cloned().map(Box::new),
+        is_first_attempt,
+    }))
+}
+
+fn replacement_of<'a>(progress: &'a mut Progress, restore: &VolumeBackup) -> &'a mut Replacement {
+    let entry = progress.replacements.volumes.entry(restore.id().to_owned());
+    entry.or_insert_with(|| Replacement {
+        volume: restore.volume.clone(),
+        ..Replacement::default()
+    })
 }
 
 /// The ids and names of the stack's services that mount a volume which is to be restored.
@@ -239,28 +132,27 @@ fn users(view: &View, progress: &Progress) -> BTreeSet<(String, String)> {
         .collect()
 }
 
-/// Records the result of the step for `backup`.
-pub fn note(
-    tx: &mut Tx,
-    progress: &mut Progress,
-    backup: &VolumeBackup,
-    outcome: Outcome,
-) -> Result<()> {
+/// Records the result of a step.
+pub fn note(tx: &mut Tx, progress: &mut Progress, outcome: Outcome) -> Result<()> {
     match outcome {
-        Outcome::Made(id) => note_backup(tx, progress, backup, id)?,
-        Outcome::Found(time) => {
-            progress.log(format!(
-                "Volume {} returns to its state of {time}",
-                backup.volume
-            ));
-            for restore in progress.restores.iter_mut().filter(|it| *it == backup) {
+        Outcome::Made(backup, id) => note_backup(tx, progress, &backup, id)?,
+        Outcome::Checked(lines) => {
+            progress.release.log.extend(lines);
+            for restore in &mut progress.restores {
                 restore.is_found = true;
             }
         }
-        Outcome::Restored(lines) => {
-            progress.restores.retain(|restore| restore != backup);
+        Outcome::SetAside(backup, copy) => replacement_of(progress, &backup).copy = Some(copy),
+        Outcome::Unchanged(backup) => replacement_of(progress, &backup).content = Content::Newer,
+        Outcome::Restored(backup, lines) => {
+            progress.restores.retain(|restore| *restore != backup);
             progress.release.log.extend(lines);
-            mark_undone(tx, &progress.stack, backup)?;
+            let replacement = replacement_of(progress, &backup);
+            replacement.content = Content::Restored;
+            if let Some(SetAside::Volume(copy)) = replacement.copy.clone() {
+                progress.log(format!("The newer data is set aside as the volume {copy}"));
+            }
+            mark_undone(tx, &progress.stack, &backup)?;
         }
     }
     Ok(())
@@ -302,12 +194,4 @@ fn note_backup(
         backups: backups.collect(),
     };
     Ok(kept.put_as(tx, &KeptBackups::record_name(&progress.name()))?)
-}
-
-/// Lets a service that was stopped for a restore have tasks again.
-pub fn resume(tx: &mut Tx, progress: &mut Progress, id: &str) -> std::result::Result<(), TxError> {
-    if progress.stopped.remove(id) {
-        Hold::set(tx, id, HOLD_REASON, false)?;
-    }
-    Ok(())
 }

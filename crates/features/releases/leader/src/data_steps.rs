@@ -1,5 +1,6 @@
 //! Takes the steps of [`crate::data`], which last too long for a transaction, and records their results.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use skep_manager::Term;
@@ -8,14 +9,25 @@ use skep_objects::release::PROGRESS_TIMEOUT_SECONDS;
 use skep_objects::timestamp::timestamp;
 use skep_store::records::{NamedRecord as _, Record as _};
 use skep_store::{UpdateError, View};
+use tokio::time::Instant;
 
 use crate::data::{self, DataStep, Outcome};
 use crate::health::millis;
-use crate::records::{Progress, Result};
-use crate::volume_jobs::VolumeJobs;
+use crate::records::{Progress, Result, VolumeBackup};
+use crate::volume_jobs::{JobError, VolumeJobs};
 
 /// For a backup or a restore, unless the release has its own limit. Their commands time out sooner.
 const TIMEOUT_MS: i64 = 24 * 60 * 60 * 1000;
+/// Covers the time that nodes need to connect to a new leader.
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(60);
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// Why a step has failed.
+struct StepError {
+    text: String,
+    /// The node has refused it, and no attempt is left without an answer.
+    is_certain: bool,
+}
 
 /// Returns until when the release waits, or why it fails. A release that ends meanwhile cancels the step.
 pub async fn take(
@@ -28,51 +40,133 @@ pub async fn take(
     let now = millis(timestamp(term.store.now()));
     let own_limit = seen.options.timeout_seconds.map(i64::from);
     let own_deadline = own_limit.map(|seconds| (seen.release.created + 1 + seconds) * 1000);
-    let (what, backup) = match &step {
-        DataStep::AwaitStop(service) => {
-            let since = resumed_at.max(seen.progressed_at);
-            let deadline =
-                own_deadline.unwrap_or(since + i64::from(PROGRESS_TIMEOUT_SECONDS) * 1000);
-            let why = || format!("service {service} did not stop, so its data was not restored");
-            return Ok((now < deadline).then_some(deadline).ok_or_else(why));
-        }
-        DataStep::BackUp(backup) => ("backup", backup),
-        DataStep::Find(backup) | DataStep::Restore(backup, _) => ("restore", backup),
-    };
-    let (volume, node) = (&backup.volume, &backup.node);
-    let id = backup.id.as_deref().unwrap_or_default();
-    let work = async {
-        match &step {
-            DataStep::Find(_) => volumes.time_of(volume, node, id).await.map(Outcome::Found),
-            DataStep::Restore(_, spec) => {
-                let restored = volumes.restore(volume, node, id, spec.as_deref());
-                restored.await.map(Outcome::Restored)
-            }
-            DataStep::BackUp(_) | DataStep::AwaitStop(_) => {
-                volumes.back_up(volume, node).await.map(Outcome::Made)
-            }
-        }
-    };
+    if let DataStep::AwaitStop(service) = &step {
+        let since = resumed_at.max(seen.progressed_at);
+        let deadline = own_deadline.unwrap_or(since + i64::from(PROGRESS_TIMEOUT_SECONDS) * 1000);
+        let why = || format!("service {service} did not stop, so its data was not restored");
+        return Ok((now < deadline).then_some(deadline).ok_or_else(why));
+    }
     let left = own_deadline.map_or(TIMEOUT_MS, |deadline| deadline - now);
-    let limit = Duration::from_millis(left.max(0).unsigned_abs());
+    let deadline = Instant::now() + Duration::from_millis(left.max(0).unsigned_abs());
     let done = tokio::select! {
-        done = tokio::time::timeout(limit, work) => done,
+        done = Jobs { volumes, deadline }.run(&step) => done,
         () = await_end(term, seen) => return Ok(Ok(now)),
     };
-    let outcome = match done.unwrap_or_else(|_| Err("it did not end in time".to_owned())) {
-        Ok(outcome) => outcome,
-        Err(why) => return Ok(Err(format!("the {what} of volume {volume} failed: {why}"))),
+    let (outcome, result) = match (done, step) {
+        (Ok(outcome), _) => (outcome, Ok(now)),
+        (
+            Err(error),
+            DataStep::Restore {
+                backup,
+                is_first_attempt: true,
+                ..
+            },
+        ) if error.is_certain => (Some(Outcome::Unchanged(backup)), Err(error.text)),
+        (Err(error), _) => (None, Err(error.text)),
+    };
+    let Some(outcome) = outcome else {
+        return Ok(result);
     };
     let noted = term.store.update(|tx| -> Result<()> {
         let Some(mut progress) = same_release(tx, seen)? else {
             return Ok(());
         };
-        data::note(tx, &mut progress, backup, outcome)?;
+        data::note(tx, &mut progress, outcome)?;
         progress.progressed_at = millis(tx.now());
         Ok(progress.put(tx)?)
     });
     noted.await.map_err(UpdateError::into::<ControlError>)?;
-    Ok(Ok(now))
+    Ok(result)
+}
+
+/// The nodes' jobs for one step.
+#[derive(Clone, Copy)]
+struct Jobs<'a> {
+    volumes: &'a dyn VolumeJobs,
+    deadline: Instant,
+}
+
+impl Jobs<'_> {
+    async fn run(self, step: &DataStep) -> std::result::Result<Option<Outcome>, StepError> {
+        let volumes = self.volumes;
+        Ok(Some(match step {
+            DataStep::AwaitStop(_) => return Ok(None),
+            DataStep::BackUp(backup) => {
+                let job = || volumes.back_up(&backup.volume, &backup.node);
+                Outcome::Made(backup.clone(), self.ask("backup", backup, job).await?)
+            }
+            DataStep::Check(restores) => Outcome::Checked(self.check(restores).await?),
+            DataStep::SetAside(backup, key) => {
+                let job = || volumes.set_aside(&backup.volume, &backup.node, key);
+                Outcome::SetAside(backup.clone(), self.ask("restore", backup, job).await?)
+            }
+            DataStep::Restore { backup, spec, .. } => {
+                let job =
+                    || volumes.restore(&backup.volume, &backup.node, backup.id(), spec.as_deref());
+                Outcome::Restored(backup.clone(), self.ask("restore", backup, job).await?)
+            }
+        }))
+    }
+
+    /// A node needs room for the copies of all its volumes, and for one restore at a time.
+    async fn check(
+        self,
+        restores: &[(VolumeBackup, Option<String>)],
+    ) -> std::result::Result<Vec<String>, StepError> {
+        let mut lines = Vec::new();
+        let mut copied_bytes = BTreeMap::<&str, u64>::new();
+        let mut staged_bytes = BTreeMap::<&str, u64>::new();
+        for (backup, key) in restores {
+            let VolumeBackup { volume, node, .. } = backup;
+            let find = || self.volumes.find(volume, node, backup.id());
+            let found = self.ask("restore", backup, find).await?;
+            lines.push(format!(
+                "Volume {volume} returns to its state of {}",
+                found.time
+            ));
+            let staged = staged_bytes.entry(node).or_default();
+            *staged = found.staged_bytes.max(*staged);
+            let copied = copied_bytes.entry(node).or_default();
+            let other_bytes = copied.saturating_add(*staged);
+            let check = || {
+                self.volumes
+                    .check_space(volume, node, key.as_deref(), other_bytes)
+            };
+            *copied += self.ask("restore", backup, check).await?;
+        }
+        Ok(lines)
+    }
+
+    /// Repeats a job while its node does not answer. `what` names the operation that it belongs to.
+    async fn ask<T, F>(
+        self,
+        what: &str,
+        backup: &VolumeBackup,
+        job: impl Fn() -> F,
+    ) -> std::result::Result<T, StepError>
+    where
+        F: Future<Output = std::result::Result<T, JobError>>,
+    {
+        let failed = |why: &str, is_certain| StepError {
+            text: format!("the {what} of volume {} failed: {why}", backup.volume),
+            is_certain,
+        };
+        let mut lost_at = None;
+        loop {
+            match tokio::time::timeout_at(self.deadline, job()).await {
+                Ok(Ok(answer)) => return Ok(answer),
+                Ok(Err(JobError::Failed(why))) => return Err(failed(&why, lost_at.is_none())),
+                Ok(Err(JobError::Unanswered(why))) => {
+                    let since = *lost_at.get_or_insert_with(Instant::now);
+                    if Instant::now() >= self.deadline.min(since + RECONNECT_TIMEOUT) {
+                        return Err(failed(&why, false));
+                    }
+                    tokio::time::sleep(RETRY_PAUSE).await;
+                }
+                Err(_) => return Err(failed("it did not end in time", false)),
+            }
+        }
+    }
 }
 
 /// A stack that is removed and deployed again reuses the numbers of its releases.

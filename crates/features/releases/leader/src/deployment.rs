@@ -15,7 +15,7 @@ use crate::messages::Deployment;
 use crate::records::{Entry, Progress, Result, Specs, Stage};
 use crate::start::{NewRelease, supersede};
 use crate::triggers::{self, GitStack};
-use crate::{data, history, images_only, objects, plan, preview, specs, stacks};
+use crate::{data_plan, history, images_only, objects, plan, preview, specs, stacks, stopped};
 
 /// Returns the release's number, or 0 for a commit that changes nothing. `deployer` names the key that has sent it.
 pub fn deploy(
@@ -71,6 +71,7 @@ pub fn deploy(
         return Ok(0);
     }
     log.extend(supersede(tx, stack, &options.origin)?);
+    stopped::refuse_unfinished(tx, stack)?;
     let predecessor = history::add_current(tx, stack, &current, is_partial)?;
     for (name, _) in &listed {
         hold_back_image(tx, all.of(name)?)?;
@@ -89,13 +90,13 @@ pub fn deploy(
     }
     let release = NewRelease {
         options,
-        backups: data::plan_backups(tx, &all, &steps)?,
-        restores: Vec::new(),
+        backups: data_plan::plan_backups(tx, &all, &steps)?,
         specs: all,
         steps,
         predecessor,
         created,
         log,
+        ..NewRelease::default()
     };
     let number = release.begin(tx, features, stack)?;
     triggers::note_release(tx, stack, &trigger, Some(number))?;

@@ -15,6 +15,7 @@ use skep_objects::swarmkit::TaskState;
 use skep_objects::timestamp::timestamp;
 use skep_store::records::{NamedRecord as _, Record as _};
 use skep_store::{Event, Object, UpdateError};
+use skep_supervisor::StatusHandle;
 
 use crate::data_steps;
 use crate::health::millis;
@@ -29,6 +30,8 @@ const BATCH_DELAY: Duration = Duration::from_millis(20);
 const MAX_SLEEP_MS: i64 = 30_000;
 /// A step that has passed the check may be refused for a moment, until the allocator has freed a port.
 const REFUSAL_TIMEOUT_MS: i64 = 5000;
+/// After a record could not be read or written.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 #[async_trait]
 pub trait TaskOutput: std::fmt::Debug + Send + Sync + 'static {
@@ -36,7 +39,12 @@ pub trait TaskOutput: std::fmt::Debug + Send + Sync + 'static {
     async fn last_lines(&self, task: &str) -> String;
 }
 
-pub async fn run(term: &Term, output: &dyn TaskOutput, volumes: &dyn VolumeJobs) -> Result<()> {
+pub async fn run(
+    term: &Term,
+    output: &dyn TaskOutput,
+    volumes: &dyn VolumeJobs,
+    status: &StatusHandle,
+) -> Result<()> {
     let (view, mut watch) = term.store.watch();
     // The doctor reports unreadable records.
     let mut found = Vec::from_iter(Progress::all(&view).flatten());
@@ -50,7 +58,13 @@ pub async fn run(term: &Term, output: &dyn TaskOutput, volumes: &dyn VolumeJobs)
         {
             if names.insert(name.clone()) {
                 running.push(async move {
-                    carry_out(term, output, volumes, &name).await.map(|()| name)
+                    // The error of one release must not cancel the backups and restores of the others.
+                    while let Err(error) = carry_out(term, output, volumes, &name).await {
+                        let _reported =
+                            status.degrade(format!("a release cannot continue: {error}"));
+                        tokio::time::sleep(RETRY_PAUSE).await;
+                    }
+                    name
                 });
             }
         }
@@ -61,8 +75,7 @@ pub async fn run(term: &Term, output: &dyn TaskOutput, volumes: &dyn VolumeJobs)
             },
             Some(name) = running.next() => {
                 // A stack that is removed and deployed again reuses the name.
-                let name = name?;
-                found.extend(Progress::if_running(&term.store.view(), &name)?);
+                found.extend(Progress::if_running(&term.store.view(), &name).into_iter().flatten());
                 names.remove(&name);
             }
         }

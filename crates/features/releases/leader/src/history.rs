@@ -12,7 +12,7 @@ use crate::health::Health;
 use crate::records::{Entry, Progress, Result, Specs};
 use crate::specs::{self, normalized, services_of};
 use crate::timeline::Timeline;
-use crate::{data, objects, stacks, triggers};
+use crate::{eviction, objects, stacks, stopped, triggers};
 
 const KEPT_RELEASES: usize = 10;
 
@@ -25,22 +25,11 @@ pub fn add(tx: &mut Tx, progress: &mut Progress, all: &Specs) -> Result<()> {
     all.put_as(tx, &progress.specs_name())?;
     stacks::set_release(tx, &progress.stack, progress.release.number)?;
     keep_images(tx, &progress.name(), &Vec::from_iter(all.iter()))?;
-    if earlier.len() >= KEPT_RELEASES {
-        // Neither repeated nor failed deployments may displace the target of a rollback.
-        let good = earlier
-            .iter()
-            .find(|it| it.is_good())
-            .map(|it| it.release.number);
-        let candidates = earlier
-            .iter()
-            .skip(1)
-            .filter(|it| Some(it.release.number) != good);
-        if let Some(oldest) =
-            candidates.min_by_key(|it| (!it.release.changed.is_empty(), it.release.number))
-        {
-            Timeline::add(tx, oldest)?;
-            remove(tx, oldest)?;
-        }
+    if earlier.len() >= KEPT_RELEASES
+        && let Some(evicted) = eviction::choose(&earlier)
+    {
+        Timeline::add(tx, evicted)?;
+        remove(tx, evicted)?;
     }
     Ok(())
 }
@@ -62,9 +51,7 @@ pub fn end(
     (release.state, release.error, release.finished) = (state, error, Some(tx.now().seconds));
     progress.final_versions = versions(tx, &progress.stack);
     progress.steps.clear();
-    for id in progress.stopped.clone() {
-        data::resume(tx, progress, &id)?;
-    }
+    stopped::note_end(tx, progress)?;
     triggers::note_end(tx, progress)?;
     if progress.options.notify {
         Notice::add(tx, result_text(progress))?;
@@ -83,7 +70,10 @@ fn result_text(Progress { stack, release, .. }: &Progress) -> String {
             )
         }
         None => format!("✅ stack {stack}: {title} has succeeded ({what})"),
-        Some(why) => format!("❌ stack {stack}: {title} did not succeed ({what}): {why}"),
+        Some(why) => {
+            let failure = format!("❌ stack {stack}: {title} did not succeed ({what}): {why}");
+            [&[failure], &release.warnings[..]].concat().join(". ")
+        }
     }
 }
 

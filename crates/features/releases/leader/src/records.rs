@@ -9,6 +9,8 @@ use skep_objects::swarmkit::ServiceSpec;
 use skep_store::records::{Json, NamedRecord, Protobuf, Record};
 use skep_store::{TxError, View};
 
+use crate::replacement::Replacements;
+
 pub type Result<T> = std::result::Result<T, ControlError>;
 
 /// All services that the stack has after a release, by name.
@@ -59,10 +61,13 @@ pub struct Progress {
     /// The ids of the services that it has stopped for that, and has not started again.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub stopped: BTreeSet<String>,
+    /// What has become of the volumes that it restores.
+    #[serde(skip_serializing_if = "Replacements::is_unused")]
+    pub replacements: Replacements,
 }
 
 /// The backup of one volume before a release.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VolumeBackup {
     pub volume: String,
     /// The service that writes to it.
@@ -73,7 +78,7 @@ pub struct VolumeBackup {
     pub node: String,
     /// `None` until it is made.
     pub id: Option<String>,
-    /// In a rollback: the repository has it, so the services can be stopped.
+    /// In a rollback: the repository has it and the node has space, so the services can be stopped.
     #[serde(default)]
     pub is_found: bool,
     /// In the release that has made it: a rollback has restored this backup, or an earlier one.
@@ -180,6 +185,10 @@ impl Progress {
             && !self.final_versions.is_empty()
     }
 
+    pub fn made_backups(&self) -> impl Iterator<Item = &VolumeBackup> {
+        self.backups.iter().filter(|backup| backup.id.is_some())
+    }
+
     pub fn specs_name(&self) -> String {
         format!("specs-of-{}", self.name())
     }
@@ -195,6 +204,19 @@ impl Progress {
         if !self.release.log.contains(&line) {
             self.release.log.push(line);
         }
+    }
+}
+
+impl VolumeBackup {
+    /// Empty until it is made.
+    pub fn id(&self) -> &str {
+        self.id.as_deref().unwrap_or_default()
+    }
+
+    /// A slot's volume stays the same when it moves. Any other is that of one node.
+    pub fn is_of_same_volume(&self, other: &Self) -> bool {
+        let is_same_place = self.slot == other.slot && (self.slot > 0 || self.node == other.node);
+        self.volume == other.volume && is_same_place
     }
 }
 

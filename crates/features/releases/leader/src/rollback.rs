@@ -10,9 +10,10 @@ use skep_store::{StoreObject as _, Tx, View};
 
 use crate::apply::{is_rolled_back, prepare_rollback};
 use crate::records::{Progress, Result, Specs, Stage};
+use crate::replacement::Replacements;
 use crate::stacks::unstored_directories;
 use crate::start::{NewRelease, supersede};
-use crate::{data, history, images_only, objects, plan, specs, triggers};
+use crate::{data_plan, history, images_only, objects, plan, specs, stopped, triggers};
 
 /// Returns the rollback's number.
 pub fn by_request(
@@ -34,7 +35,14 @@ pub fn by_request(
     // Before the rollback, which may remove the last label that follows an image.
     let paused = triggers::pause_for_rollback(tx, stack)?;
     let number = roll_back(tx, features, stack, request)?;
+    let mut is_continued = false;
     if let Some(mut rollback) = Progress::running(tx, stack)? {
+        is_continued = rollback.replacements.may_have_changed();
+        if is_deployer && !rollback.stopped.is_empty() {
+            return Err(ControlError::Invalid(
+                "a deployer cannot abandon a rollback of data".to_owned(),
+            ));
+        }
         if is_deployer {
             let restored = rollback.specs(tx)?;
             images_only::check_stack(tx, features, stack, &before, &restored)?;
@@ -42,7 +50,8 @@ pub fn by_request(
         rollback.release.log.extend(paused);
         rollback.put(tx)?;
     }
-    if request.release.is_none() {
+    // The rollback that is continued has chosen its secrets already.
+    if request.release.is_none() && !is_continued {
         refuse_old_secrets(tx, stack, &before)?;
     }
     Ok(number)
@@ -55,26 +64,30 @@ fn roll_back(
     request: &RollbackRequest,
 ) -> Result<u64> {
     let mut log = Vec::from_iter(supersede(tx, stack, &request.origin)?);
+    let unfinished = stopped::take_over(tx, stack, request)?;
     let releases = Progress::of_stack(tx, stack)?;
-    let (target, what) = match request.release {
-        Some(number) => (
-            releases.iter().find(|it| it.release.number == number),
-            format!("release {number}"),
-        ),
-        None if request.data => (
-            data::default_target(stack, &releases)?,
-            "good release from before its last backup".to_owned(),
-        ),
-        None => (
-            history::last_good(tx, &releases)?,
-            "earlier good release".to_owned(),
-        ),
+    let continued = unfinished.as_ref().filter(|_| request.data);
+    // An unfinished rollback has the specs of its own target.
+    let target = match continued {
+        Some(rollback) => rollback,
+        None => find_target(tx, stack, &releases, request)?,
     };
-    let target =
-        target.ok_or_else(|| ControlError::Precondition(format!("stack {stack} has no {what}")))?;
+    let mut description = format!("rollback to {}", target.release.number);
     let mut restores = Vec::new();
-    if request.data {
-        restores = data::plan_restores(tx, &releases, target)?;
+    let mut replacements = Replacements::default();
+    if let Some(rollback) = continued {
+        description.clone_from(&rollback.release.description);
+        (restores, replacements) = data_plan::plan_rest(tx, rollback)?;
+        log.push(format!("Continuing release {}", rollback.release.number));
+    } else if request.data {
+        description += " with data";
+        restores = data_plan::plan_restores(tx, &releases, target)?;
+        replacements.target = target.release.number;
+    } else if let Some(abandoned) = &unfinished {
+        log.push(format!(
+            "Abandoning release {}: the volumes stay as they are",
+            abandoned.release.number
+        ));
     }
     let (wanted, mut all) = (target.specs(tx)?, target.specs(tx)?);
     let current = history::current_specs(tx, stack)?;
@@ -101,11 +114,10 @@ fn roll_back(
     log.extend(
         left.map(|path| format!("Leaving {path} as it is, because it is writable and in place")),
     );
-    let with = if request.data { " with data" } else { "" };
     let release = NewRelease {
         options: Options {
             request_id: request.request_id.clone(),
-            description: format!("rollback to {}{with}", target.release.number),
+            description,
             timeout_seconds: request.timeout_seconds,
             origin: request.origin.clone(),
             notify: request.notify,
@@ -115,6 +127,11 @@ fn roll_back(
         steps,
         log,
         restores,
+        replacements,
+        stopped: unfinished
+            .iter()
+            .flat_map(|rollback| rollback.stopped.clone())
+            .collect(),
         ..NewRelease::default()
     };
     let number = release.begin(tx, features, stack)?;
@@ -127,6 +144,29 @@ fn roll_back(
         }
     }
     Ok(number)
+}
+
+fn find_target<'a>(
+    view: &View,
+    stack: &str,
+    releases: &'a [Progress],
+    request: &RollbackRequest,
+) -> Result<&'a Progress> {
+    let (target, what) = match request.release {
+        Some(number) => (
+            releases.iter().find(|own| own.release.number == number),
+            format!("release {number}"),
+        ),
+        None if request.data => (
+            data_plan::default_target(stack, releases)?,
+            "good release from before its last backup".to_owned(),
+        ),
+        None => (
+            history::last_good(view, releases)?,
+            "earlier good release".to_owned(),
+        ),
+    };
+    target.ok_or_else(|| ControlError::Precondition(format!("stack {stack} has no {what}")))
 }
 
 /// Configs and project files still get their old versions.

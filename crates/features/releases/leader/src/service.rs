@@ -20,7 +20,7 @@ use crate::records::{Progress, Source, Specs};
 use crate::server::Server;
 use crate::timeline::Timeline;
 use crate::volume_jobs::VolumeJobs;
-use crate::{history, preview, specs, stacks, triggers};
+use crate::{history, preview, specs, stacks, stopped, triggers};
 
 /// The leader's service.
 #[derive(Debug)]
@@ -53,7 +53,7 @@ impl LeaderService for Releases {
     async fn run(&self, term: &Term, status: &StatusHandle) -> Result<(), ServiceError> {
         self.term.set(Some(Arc::new(term.clone())));
         status.succeeded();
-        let work = event_loop::run(term, &*self.output, &*self.volumes);
+        let work = event_loop::run(term, &*self.output, &*self.volumes, status);
         Ok(term
             .stop
             .run_until_cancelled(work)
@@ -125,6 +125,7 @@ impl Diagnostics for Releases {
         let failed = newest.into_values().filter(|it| {
             it.release.state == State::Failed
                 && !it.release.changed.is_empty()
+                && !stopped::is_unfinished(it)
                 && history::is_untouched_since(view, it)
         });
         let problem = |Progress { stack, release, .. }: &Progress| Problem {
@@ -141,7 +142,9 @@ impl Diagnostics for Releases {
             about: vec![Subject::new("stacks", stack, stack)],
             ..Problem::default()
         };
-        failed.map(problem).collect()
+        let unfinished = all.iter().filter(|release| stopped::is_unfinished(release));
+        let unfinished = unfinished.map(stopped::problem);
+        failed.map(problem).chain(unfinished).collect()
     }
 
     fn unreadable_records(&self, view: &View) -> Vec<UnreadableRecord> {

@@ -10,8 +10,9 @@ use skep_store::{StoreObject as _, Tx};
 
 use crate::health::millis;
 use crate::records::{Progress, Result, Specs, Stage, Step, VolumeBackup};
+use crate::replacement::Replacements;
 use crate::specs::{self, services_of};
-use crate::{check, history};
+use crate::{check, history, stopped};
 
 /// The specs of two releases fit into one raft entry.
 const MAX_SPECS_BYTES: usize = 1 << 20;
@@ -30,6 +31,9 @@ pub struct NewRelease {
     pub log: Vec<String>,
     pub backups: Vec<VolumeBackup>,
     pub restores: Vec<VolumeBackup>,
+    pub replacements: Replacements,
+    /// The ids of the services that an unfinished rollback has left stopped.
+    pub stopped: BTreeSet<String>,
 }
 
 /// A correction must not have to wait for the timeout of the release that it corrects. Returns a line for the new one's log.
@@ -62,6 +66,8 @@ impl NewRelease {
             log,
             backups,
             restores,
+            replacements,
+            stopped: stopped_services,
         } = self;
         let origin = &options.origin;
         if origin.user.len() + origin.commit.len() + origin.message.len() > MAX_ORIGIN_BYTES {
@@ -101,6 +107,7 @@ impl NewRelease {
             created,
             backups,
             restores,
+            replacements,
             is_first: names.is_empty(),
             removals: names
                 .into_iter()
@@ -109,6 +116,11 @@ impl NewRelease {
             progressed_at: millis(tx.now()),
             ..Progress::default()
         };
+        for id in stopped_services {
+            if tx.service(&id).is_some() {
+                stopped::stop(tx, &mut progress, &id)?;
+            }
+        }
         history::add(tx, &mut progress, &all)?;
         check::try_steps(tx, features, &progress, &all)?;
         Ok(progress.release.number)

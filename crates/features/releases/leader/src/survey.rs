@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use skep_manager::local_data::PathSearch;
+use skep_manager::local_data::{PathSearch, hostname};
 use skep_manager::support::{ControlError, is_down};
 use skep_objects::local_data::kind::is_system_path;
+use skep_objects::problems::list;
 use skep_objects::stack::{Directory, Files, Survey, SurveyRequest, join};
 use skep_store::records::{NamedRecord as _, Record as _};
 use skep_store::{Store, Tx, TxError, UpdateError, View};
@@ -16,7 +17,7 @@ use crate::directory::{add_written, decide, find_data, known_directory, refuse_l
 use crate::records::Result;
 use crate::{specs, stacks};
 
-/// A node that has not answered by then keeps what is known about it.
+/// For all answers of a node.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
 /// Each is a record that every node answers.
 const MAX_PATHS: usize = 200;
@@ -28,7 +29,15 @@ pub async fn run(store: &Store, name: &str, request: &SurveyRequest) -> Result<S
     let mut known = known_directory(&store.view(), name, request)?;
     let paths = paths_to_find(&store.view(), name, request, known.as_ref());
     if !paths.is_empty() {
-        search(store, &paths).await?;
+        let silent = search(store, &paths).await?;
+        let is_running = specs::services_of(&store.view(), name).next().is_some();
+        // Otherwise a silent node keeps what the record says about it.
+        if !silent.is_empty() && decides_place(request, known.as_ref(), is_running) {
+            return Err(ControlError::Precondition(format!(
+                "cannot tell where the files of stack {name} are, because these nodes have not answered: {}. Try again",
+                list(silent.iter().map(String::as_str))
+            )));
+        }
     }
     let view = store.view();
     let mut stack = stacks::stored(&view, name)?.unwrap_or_default();
@@ -79,6 +88,19 @@ pub async fn run(store: &Store, name: &str, request: &SurveyRequest) -> Result<S
     Ok(Survey { stack, ..survey })
 }
 
+/// Whether the deployment chooses the stack's directory or its home, which later ones keep.
+fn decides_place(request: &SurveyRequest, known: Option<&Directory>, is_running: bool) -> bool {
+    match (known, request.files) {
+        _ if !is_running => true,
+        (None, _) => !request.mounts.is_empty(),
+        (Some(_), None) => false,
+        (Some(known), Some(Files::Copy)) => known.files != Files::Copy,
+        (Some(known), Some(Files::InPlace)) => {
+            known.files != Files::InPlace || known.path != request.checkout
+        }
+    }
+}
+
 /// Docker's format mounts the paths of the checkout. A directory that it does not replace is kept for later.
 fn without_project(view: &View, name: &str, request: &SurveyRequest) -> Result<Survey> {
     let mut stack = stacks::stored(view, name)?.unwrap_or_default();
@@ -126,6 +148,9 @@ fn paths_to_find(
         let written = in_place.iter().flat_map(|known| known.written.values());
         paths.extend(written.map(PathBuf::from));
     }
+    // The stack file tells most about a node, so the limit must not drop it.
+    let mut paths = Vec::from_iter(paths);
+    paths.sort_by_key(|path| Some(path) != request.stack_file.as_ref());
     let paths = paths.iter().map(|path| path.display().to_string());
     let of_host = request
         .host_paths
@@ -137,7 +162,8 @@ fn paths_to_find(
         .collect()
 }
 
-async fn search(store: &Store, paths: &BTreeSet<String>) -> Result<()> {
+/// Returns the host names of the nodes that are not down, and have not answered in time.
+async fn search(store: &Store, paths: &BTreeSet<String>) -> Result<BTreeSet<String>> {
     let deadline = Instant::now() + SEARCH_TIMEOUT;
     let begin = |tx: &mut Tx| {
         let now = tx.now().seconds;
@@ -151,19 +177,23 @@ async fn search(store: &Store, paths: &BTreeSet<String>) -> Result<()> {
         .map_err(UpdateError::into::<ControlError>)?;
     loop {
         let (view, mut watch) = store.watch();
-        let searches = paths
-            .iter()
-            .filter_map(|path| PathSearch::of(&view, path).ok()?);
-        let mut pending = searches.flat_map(|search| search.pending);
-        if !pending.any(|id| view.node(&id).is_some_and(|node| !is_down(node))) {
-            return Ok(());
+        let mut silent = BTreeSet::new();
+        for path in paths {
+            let search = PathSearch::of(&view, path).map_err(TxError::from)?;
+            let pending = search.into_iter().flat_map(|search| search.pending);
+            let awaited = pending.filter(|id| view.node(id).is_some_and(|node| !is_down(node)));
+            silent.extend(awaited.map(|id| hostname(&view, &id).to_owned()));
+        }
+        if silent.is_empty() || Instant::now() >= deadline {
+            return Ok(silent);
         }
         let answer = async {
             while PathSearch::name_in(&watch.recv().await?).is_none() {}
             Some(())
         };
-        if !matches!(timeout_at(deadline, answer).await, Ok(Some(()))) {
-            return Ok(());
+        // After the deadline it looks once more, because a node may have gone down meanwhile.
+        if timeout_at(deadline, answer).await == Ok(None) {
+            return Ok(silent);
         }
     }
 }

@@ -27,6 +27,8 @@ pub struct LocalVolumes {
     pub volumes: BTreeMap<String, Files>,
     /// A fault for testing the tests: moves leave out what is written after their first round.
     pub skips_last_changes: bool,
+    /// It is too busy to look for paths.
+    pub ignores_searches: bool,
     /// The removals that the managers have not acknowledged.
     removed: BTreeSet<String>,
     assignments: Assignments,
@@ -137,7 +139,7 @@ impl LocalVolumes {
             }
         }
         for (search, path) in self.assignments.searches.clone() {
-            if sent.searches.insert(search.clone()) {
+            if !self.ignores_searches && sent.searches.insert(search.clone()) {
                 reports.push(Report::Path {
                     search,
                     path,

@@ -50,7 +50,7 @@ struct WallClock {
 }
 
 #[derive(Debug)]
-struct Daemon;
+pub(super) struct Daemon;
 
 impl Managers {
     pub fn new() -> Self {
@@ -186,7 +186,10 @@ impl Manager {
             SteppedMember::open(config, Arc::new(SimDisk::new()), clock.clone(), salt).unwrap();
         let features: Vec<Arc<dyn LeaderService>> = vec![
             Arc::new(Jobs(Arc::new(Daemon))),
-            Arc::new(skep_releases::Releases::new(Daemon, Daemon)),
+            Arc::new(skep_releases::Releases::new(
+                Daemon,
+                super::repository::Jobs,
+            )),
             Arc::new(ReplicationLeader::default()),
             Arc::new(LocalDataLeader::default()),
         ];
@@ -210,28 +213,6 @@ impl Clock for WallClock {
 impl skep_releases::TaskOutput for Daemon {
     async fn last_lines(&self, task: &str) -> String {
         skep_jobs::Daemon::last_lines(self, task).await
-    }
-}
-
-/// The simulation has no repositories.
-#[skep_async_trait::async_trait]
-impl skep_releases::VolumeJobs for Daemon {
-    async fn back_up(&self, _volume: &str, _node: &str) -> Result<Option<String>, String> {
-        Err("no backup destination".to_owned())
-    }
-
-    async fn time_of(&self, _volume: &str, _node: &str, _backup: &str) -> Result<String, String> {
-        Err("no backup destination".to_owned())
-    }
-
-    async fn restore(
-        &self,
-        _volume: &str,
-        _node: &str,
-        _backup: &str,
-        _spec: Option<&skep_objects::swarmkit::ServiceSpec>,
-    ) -> Result<Vec<String>, String> {
-        Err("no backup destination".to_owned())
     }
 }
 

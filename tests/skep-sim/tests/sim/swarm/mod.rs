@@ -25,6 +25,7 @@ mod local_volumes;
 mod managers;
 mod operator;
 mod replicas;
+mod repository;
 mod session;
 mod worker;
 
@@ -41,6 +42,7 @@ pub use self::client::{STACK, container_of, job, service};
 pub use self::local_volumes::Files;
 use self::managers::Managers;
 pub use self::managers::{LAST_LINES, Outcome, START};
+pub use self::repository::repository;
 pub use self::worker::Container;
 use self::worker::Worker;
 
@@ -96,6 +98,7 @@ fn run(
     scenario: impl Fn(&mut Swarm),
 ) -> usize {
     let ids = Vec::from_iter(workers.iter().map(|worker| worker.id));
+    repository(|all| *all = repository::Repository::default());
     let mut builder = Builder::new_current_thread();
     let runtime = builder.enable_time().start_paused(true).build().unwrap();
     let _context = runtime.enter();

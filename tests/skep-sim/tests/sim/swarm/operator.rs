@@ -8,14 +8,18 @@ use skep_manager::Diagnostics as _;
 use skep_objects::local_data::MoveRequest;
 use skep_objects::problems::Problem;
 use skep_objects::swarmkit::{Node, RemoveServiceRequest, Resource, Service, ServiceSpec, Task};
+use skep_releases::{Progress, Releases};
 use skep_rpc::skep_v1::data_moves_client::DataMovesClient;
 use skep_rpc::skep_v1::local_data_client::LocalDataClient;
 use skep_rpc::swarmkit::control_server::Control as _;
+use skep_store::records::NamedRecord as _;
 use skep_store::{StoreObject, Tx, TxError, View};
 use tonic::Request;
 
 use super::Swarm;
 use super::local_volumes::LocalVolumes;
+use super::managers::Daemon;
+use super::repository::Jobs;
 use super::session::request;
 use super::worker::Worker;
 
@@ -73,6 +77,29 @@ impl Swarm<'_> {
     /// What the doctor says about local data.
     pub fn data_problems(&self) -> Vec<Problem> {
         LocalDataLeader::default().problems(&self.view())
+    }
+
+    /// What the doctor says about releases.
+    pub fn release_problems(&self) -> Vec<Problem> {
+        Releases::new(Daemon, Jobs).problems(&self.view())
+    }
+
+    /// Gives a stack a running release, whose record becomes unreadable while the leader carries it out.
+    pub fn damage_running_release_of(&mut self, stack: &str) {
+        let progress = Progress {
+            stack: stack.to_owned(),
+            ..Progress::default()
+        };
+        let store = self.managers.store().clone();
+        self.complete(async move {
+            store.update(|tx| progress.put(tx)).await.unwrap();
+            let damage = |tx: &mut Tx| {
+                tx.edit_resource(&progress.name(), |record| {
+                    record.payload.as_mut().unwrap().value = b"{".to_vec();
+                })
+            };
+            store.update(damage).await.unwrap();
+        });
     }
 
     pub fn has_volume(&self, node: &str, volume: &str) -> bool {

@@ -28,7 +28,7 @@ use crate::messages::{Action, Deployment, Query, Submission};
 use crate::records::{Progress, Source};
 use crate::service::Releases;
 use crate::timeline::Timeline;
-use crate::{data, objects, specs, stacks};
+use crate::{data_plan, objects, specs, stacks};
 
 const ROUTES: &[Route] = &[
     Route::unaudited("GET stacks/kept-objects", Viewer, |call, _| {
@@ -150,7 +150,7 @@ fn require_features(call: &Call, deployment: &Deployment) -> Result<()> {
         .services
         .iter()
         .filter_map(|(spec, _)| spec.0.container_spec());
-    if containers.all(|container| data::protected_sources(container).next().is_none()) {
+    if containers.all(|container| data_plan::protected_sources(container).next().is_none()) {
         return Ok(());
     }
     require_support(call, Capability::Recovery).map_err(|error| ApiError::invalid(error.message))
