@@ -154,7 +154,7 @@ pub struct Release {
     pub log: Vec<String>,
     /// Why it has not succeeded: the service and the cause, and then the task's last lines.
     pub error: String,
-    /// Of tasks that run without the project files that it has deployed.
+    /// Of tasks that run without the project files that it has deployed, and of the volumes of a failed rollback.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
     /// The release that has undone it.
