@@ -62,6 +62,11 @@ impl ListedFile {
     }
 
     #[must_use]
+    pub fn is_file(&self) -> bool {
+        self.mode & TYPE_BITS == 0o100_000
+    }
+
+    #[must_use]
     pub fn is_symlink(&self) -> bool {
         self.mode & TYPE_BITS == 0o120_000
     }

@@ -204,3 +204,29 @@ fn a_hook_gets_the_new_files_and_an_ignored_directory_restarts_nothing() {
     assert_eq!(task_of(&cluster, "shop_db"), db);
     assert_eq!(skep(&cluster, "service run shop_app ls /m"), "1\n2");
 }
+
+#[test]
+fn a_task_that_outlives_a_failed_update_gets_its_files_back() {
+    let cluster = start();
+    let checkout = Checkout::new(&cluster, Laptop, "shop");
+    let write = |command: &str| {
+        checkout.write_services(&format!(
+            "  web: {{<<: *box, command: '{command}', volumes: ['./www:/www'], \
+             deploy: {{update_config: {{order: start-first, failure_action: rollback, monitor: 5s}}}}}}"
+        ));
+    };
+    write("sleep 10000");
+    checkout.write("www/old", "1");
+    checkout.deploy("shop");
+    let first = task_of(&cluster, "shop_web");
+    // The container cannot start, but the sync comes before that.
+    write("/missing");
+    fs::remove_file(checkout.path("www/old")).unwrap();
+    checkout.write("www/new", "2");
+    checkout.try_deploy("shop").refused();
+    assert_eq!(task_of(&cluster, "shop_web"), first);
+    skep_testkit::eventually("the files are those of the first release", || {
+        let listed = run_in(&cluster, "shop_web", "ls /www").ok();
+        (listed == "old").then_some(()).ok_or(listed)
+    });
+}

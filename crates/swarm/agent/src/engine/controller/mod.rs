@@ -5,6 +5,7 @@ mod creation;
 mod logs;
 mod outcome;
 mod ports;
+mod start;
 mod traffic;
 
 use std::future::Future;
@@ -23,7 +24,6 @@ use skep_objects::problems::ENDED_WITH_HOST;
 use skep_objects::swarmkit::{
     ContainerStatus, LogSubscriptionOptions, PortStatus, Task, TaskState,
 };
-use skep_objects::task_state::START_FAILED;
 use skep_objects::timestamp;
 use skep_supervisor::Degradation;
 use tokio::sync::watch;
@@ -32,12 +32,10 @@ use tracing::{Instrument, debug, warn};
 use self::outcome::{exit, has_ended};
 use self::ports::published;
 use super::Host;
-use super::container::{container_spec, is_started_by_client};
-use super::files::files;
+use super::container::container_spec;
 use super::joins;
-use super::project_files::{self, Scope};
+use super::project_files;
 use super::pull;
-use super::replicated::volume_wait;
 use super::sockets;
 use crate::dependencies::Dependencies;
 use crate::executor::{Controller, LogStream, RuntimeStatus, TaskError, Usage};
@@ -45,7 +43,6 @@ use crate::phase::log_phase;
 use skep_template::task::task_name;
 
 const DEFAULT_STOP_GRACE: Duration = Duration::from_secs(10);
-const ATTACH_TIMEOUT: Duration = Duration::from_secs(60);
 /// A shorter pause, such as that of `docker commit`, is not a problem.
 const PAUSE_GRACE: Duration = Duration::from_secs(5);
 
@@ -190,62 +187,7 @@ impl Controller for EngineController {
     }
 
     async fn start(&self) -> Result<(), TaskError> {
-        let mut status = self.watch()?;
-        if is_started_by_client(&self.task()) {
-            let started = status.wait_for(|it| it.starts > 0 || has_ended(it));
-            if tokio::time::timeout(ATTACH_TIMEOUT, started).await.is_err() {
-                return Err(TaskError::Fatal("no client has attached".to_owned()));
-            }
-        } else if status.borrow().starts == 0 {
-            // After a boot the container is there, and its volumes are not yet.
-            let task = self.task();
-            self.host.mounted_volumes(&task).await?;
-            let writers = &self.host.removed_writers;
-            writers.have_stopped(&self.host.engine, &task).await?;
-            self.host.file_users.note(&task, &self.host.supervisor);
-            let report =
-                project_files::copy(&self.host, &task, &self.dependencies, Scope::All).await?;
-            *self.project_files.lock() = report;
-            if let Some(spec) = container_spec(&task).filter(|_| self.is_inherited) {
-                self.host.use_networks(&task).await?;
-                let node = self.host.engine.describe_host();
-                let files = files(&task, spec, &node, &self.dependencies)?;
-                self.host
-                    .engine
-                    .set_files(&self.name, files)
-                    .map_err(fatal)?;
-            }
-            self.host
-                .await_replicated(&task, true, &self.waits_for)
-                .await?;
-            let engine = self.host.engine.clone();
-            let name = self.name.clone();
-            let started = run_to_end(async move { engine.start(&name).await });
-            match log_phase("start", started).await {
-                Err(e) if e.kind() != ErrorKind::NotModified => {
-                    let failed = TaskError::Fatal(format!("{START_FAILED}: {e}"));
-                    return Err(volume_wait(&e).unwrap_or(failed));
-                }
-                _ => {}
-            }
-        }
-        let decided = |s: &EngineStatus| has_ended(s) || s.health != HealthState::Starting;
-        let status = match log_phase("health", status.wait_for(decided)).await {
-            Ok(status) => status.clone(),
-            Err(_) => return Err(TaskError::Fatal("container was removed".to_owned())),
-        };
-        if !has_ended(&status) && status.health == HealthState::None {
-            log_phase("listen", self.begin_listening(&status)).await;
-            let is_late = self.lacks_listener(status.pid).await;
-            self.awaits_listener.store(is_late, Ordering::Relaxed);
-        }
-        // A container that has ended still passes through RUNNING, and `wait` then reports its
-        // exit.
-        if !has_ended(&status) && status.health == HealthState::Unhealthy {
-            self.stop().await?;
-            return Err(TaskError::Unhealthy);
-        }
-        Ok(())
+        self.start_or_restore_files().await
     }
 
     async fn wait(&self) -> Result<(), TaskError> {

@@ -1,15 +1,16 @@
-//! Restores shared project files after a hook or job has failed, because running tasks would keep its version.
+//! Restores shared project files after a hook, a job or a new version has failed, because running tasks would keep its version.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 use skep_objects::swarmkit::Task;
+use skep_objects::timestamp::unix_nanos;
 use skep_supervisor::{Degradation, Supervisor};
 use tracing::warn;
 
 use super::in_place::save_report::SaveReport;
-use super::{Host, Scope, copied, copy, in_place};
+use super::{Host, Scope, copied, copy, in_place, sync_copies};
 use crate::dependencies::Dependencies;
 
 /// By source, the running tasks that mount it and are not a job's. The last has started last.
@@ -74,26 +75,45 @@ impl Users {
     }
 }
 
-/// Call it for a task that has failed or was stopped. It does nothing unless that is a job's.
-pub(in crate::engine) async fn restore_after(host: &Host, job: &Task, dependencies: &Dependencies) {
-    if job.job_iteration.is_none() {
-        return;
-    }
-    for source in sources(job) {
-        let Some(user) = host.file_users.newest(&source) else {
+/// Call it for a task that has failed or was stopped. The tasks that it ran beside get their own version back.
+pub(in crate::engine) async fn restore_after(
+    host: &Host,
+    ended: &Task,
+    dependencies: &Dependencies,
+) {
+    let is_job = ended.job_iteration.is_some();
+    let sources = if is_job {
+        sources(ended)
+    } else {
+        copied::shared_sources(ended).collect()
+    };
+    for source in sources {
+        let newest = host.file_users.newest(&source);
+        let Some(user) = newest.filter(|user| is_job || is_earlier_version(user, ended)) else {
             continue;
         };
-        let copied = copy(host, &user, dependencies, Scope::All).await;
+        let copied = if is_job {
+            copy(host, &user, dependencies, Scope::All).await.map(drop)
+        } else {
+            sync_copies(host, &user, dependencies).await
+        };
         let problem = copied.err().map(|error| {
             warn!(%error, path = %source, "restoring project files after a failed job failed");
+            let origin = if is_job { "hook or job" } else { "update" };
             let cause = format!(
-                "{source} may have the files of a failed hook or job ({error}): replace the task with `service update --force`"
+                "{source} may have the files of a failed {origin} ({error}): replace the task with `service update --force`"
             );
             let status = host.supervisor.register("task");
             status.degrade(cause).about("tasks", &user.id)
         });
         host.file_users.set_problem(&source, &user, problem);
     }
+}
+
+/// A rollback keeps such a task, so no new one would sync the files again.
+fn is_earlier_version(task: &Task, than: &Task) -> bool {
+    let created = |task: &Task| task.meta.as_ref()?.created_at.as_ref().map(unix_nanos);
+    task.service_id == than.service_id && task.spec != than.spec && created(task) < created(than)
 }
 
 fn sources(task: &Task) -> Vec<String> {

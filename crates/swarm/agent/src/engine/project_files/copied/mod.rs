@@ -1,6 +1,7 @@
 //! For `--files copy`. A read-only path is copied for each task, and a writable one is [synced](sync) into its volume.
 
 mod plan;
+mod record;
 mod source;
 mod sync;
 mod tree;
@@ -202,5 +203,7 @@ fn warning(host: &Host, mount: &Mount, copy: &CopiedMount, files: &[PathBuf]) ->
     })
 }
 
+#[cfg(test)]
+mod interruption_tests;
 #[cfg(test)]
 mod tests;

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use skep_objects::copied_files::{ListedFile, Listing};
 
-use super::tree::Tree;
+use super::tree::{Tree, is_absent};
 
 /// All paths are relative to the volume.
 #[derive(Debug, Default)]
@@ -14,6 +14,9 @@ pub(super) struct Plan {
     pub changes: BTreeMap<PathBuf, Change>,
     /// What others have written at paths that the project changes. With any, no change is made.
     pub conflicts: Vec<PathBuf>,
+    /// The mount, if it is a file that gets other content. Running tasks have mounted this very file, and would lose their
+    /// writes if it got a new inode.
+    pub overwritten: Option<PathBuf>,
 }
 
 #[derive(Debug)]
@@ -46,7 +49,10 @@ pub(super) fn make(
     wanted: &Listing,
 ) -> io::Result<Plan> {
     let mut plan = Plan::default();
-    let is_missing = tree.place(mount)?.path().symlink_metadata().is_err();
+    let is_missing = match tree.place(mount)?.path().symlink_metadata() {
+        Err(error) if is_absent(&error) => true,
+        found => found.map(|_| false)?,
+    };
     let mut paths = changed_paths(mount, synced, wanted, is_missing);
     let is_beside_data =
         !is_missing && !paths.is_empty() && is_written_by_others(tree, mount, synced)?;
@@ -82,6 +88,11 @@ pub(super) fn make(
         plan.changes.insert(path, change);
     }
     plan.conflicts.sort();
+    let is_overwritten = plan.changes.get(mount).is_some_and(|change| {
+        let is_file = |file: &Option<ListedFile>| file.as_ref().is_some_and(ListedFile::is_file);
+        change.is_rewrite() && is_file(&change.found) && is_file(&change.wanted)
+    });
+    plan.overwritten = is_overwritten.then(|| mount.to_owned());
     Ok(plan)
 }
 

@@ -1,8 +1,6 @@
 //! Applies what the project has changed in a mount: all of it, or nothing.
-//!
-//! The record of what was synced is in the volume, beside the mounted files. So it moves and is backed up with them, and no
-//! container sees it.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read as _};
 use std::os::unix::ffi::OsStrExt as _;
@@ -10,30 +8,33 @@ use std::os::unix::fs::{PermissionsExt as _, fchown, lchown, symlink};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{FlockOperation, OFlags};
-use serde::{Deserialize, Serialize};
-use skep_files::Durability;
-use skep_objects::copied_files::{LISTING, ListedFile, Listing};
+use skep_objects::copied_files::{ListedFile, Listing};
 
 use super::plan::{self, Change, Plan};
+use super::record::{
+    DIRECTORY_MODE, NEW_CONTENT, OLD_CONTENT, Record, STAGING, permissions, unlisted,
+};
 use super::source::{Source, Version};
-use super::tree::Tree;
+use super::tree::{Tree, is_absent};
 use crate::engine::project_files::no_follow::{open, reserve};
 
-const STAGING: &str = "staging";
 /// For more files, one sync of the file system is faster than one for each.
 const MAX_SINGLE_SYNCS: usize = 64;
-const DIRECTORY_MODE: u32 = 0o755;
 
-/// Paths are relative to the volume.
-#[derive(Default, Serialize, Deserialize)]
-struct Record {
-    synced: Listing,
-    /// What a sync was about to write when it was interrupted.
-    pending: Listing,
-}
+/// Called between any two changes of the disk. Its error ends the sync there, as a crash would.
+pub(super) type Checkpoint<'a> = &'a dyn Fn() -> io::Result<()>;
 
 /// Returns the paths below the mount that have kept it from syncing. Without a source, a missing mount becomes a directory.
 pub(super) fn run(volume: &Path, mount: &Path, source: Option<Source>) -> io::Result<Vec<PathBuf>> {
+    run_with_checkpoints(volume, mount, source, &|| Ok(()))
+}
+
+pub(super) fn run_with_checkpoints(
+    volume: &Path,
+    mount: &Path,
+    source: Option<Source>,
+    checkpoint: Checkpoint<'_>,
+) -> io::Result<Vec<PathBuf>> {
     let tree = Tree::open(volume)?;
     rustix::fs::flock(&tree.0, FlockOperation::LockExclusive)?;
     create_directories(volume, mount.parent().unwrap_or(mount))?;
@@ -41,6 +42,9 @@ pub(super) fn run(volume: &Path, mount: &Path, source: Option<Source>) -> io::Re
         return create_directories(volume, mount).map(|()| Vec::new());
     };
     let mut record = Record::load(volume, &tree)?;
+    let staging = volume.join(STAGING);
+    // An interrupted sync has left it.
+    let _ = fs::remove_dir_all(&staging);
     let in_volume = |path: &PathBuf| PathBuf::from_iter(mount.iter().chain(path));
     let listed = version.listing.iter();
     let wanted = Listing::from_iter(listed.map(|(path, file)| (in_volume(path), file.clone())));
@@ -52,47 +56,19 @@ pub(super) fn run(volume: &Path, mount: &Path, source: Option<Source>) -> io::Re
             .collect());
     }
     // A full disk fails here, before the mount changes.
-    let staging = volume.join(STAGING);
-    let applied = stage(&staging, mount, &plan, &version).and_then(|()| {
-        let changes = plan.changes.iter();
-        record.pending = changes
-            .filter_map(|(path, change)| Some((path.clone(), change.wanted.clone()?)))
-            .collect();
-        record.store(volume)?;
-        apply(&tree, &staging, mount, &plan)
-    });
+    if let Err(error) = stage(&tree, &staging, mount, &plan, &version) {
+        let _ = fs::remove_dir_all(&staging);
+        return Err(error);
+    }
+    checkpoint()?;
+    record.begin(volume, &plan)?;
+    apply(&tree, &staging, &plan, checkpoint)?;
+    flush(&tree, &plan)?;
+    checkpoint()?;
+    record.commit(volume)?;
+    checkpoint()?;
     let _ = fs::remove_dir_all(&staging);
-    applied?;
-    record
-        .synced
-        .retain(|path, _| !plan.changes.contains_key(path));
-    record.synced.append(&mut record.pending);
-    record.store(volume)?;
     Ok(Vec::new())
-}
-
-impl Record {
-    fn load(volume: &Path, tree: &Tree) -> io::Result<Self> {
-        let mut record: Self = match fs::read(volume.join(LISTING)) {
-            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Self::default()),
-            // Without a record every file counts as data, which loses nothing.
-            bytes => serde_json::from_slice(&bytes?).unwrap_or_default(),
-        };
-        for (path, file) in std::mem::take(&mut record.pending) {
-            if tree
-                .find(&path)?
-                .is_some_and(|found| found.has_content_of(&file))
-            {
-                record.synced.insert(path, file);
-            }
-        }
-        Ok(record)
-    }
-
-    fn store(&self, volume: &Path) -> io::Result<()> {
-        let json = serde_json::to_vec(self)?;
-        skep_files::replace(&volume.join(LISTING), &json, 0o600, Durability::Full)
-    }
 }
 
 /// Leaves whatever is at the path already.
@@ -111,65 +87,114 @@ pub(super) fn create_directories(volume: &Path, path: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Writes each new file and link under the index of its change.
-fn stage(staging: &Path, mount: &Path, plan: &Plan, version: &Version) -> io::Result<()> {
-    let _ = fs::remove_dir_all(staging);
+/// Creates each new entry under the index of its change, complete with its owner and permissions.
+fn stage(
+    tree: &Tree,
+    staging: &Path,
+    mount: &Path,
+    plan: &Plan,
+    version: &Version,
+) -> io::Result<()> {
     fs::create_dir(staging)?;
     let syncs_each = plan.changes.len() <= MAX_SINGLE_SYNCS;
     for (index, (path, change)) in plan.changes.iter().enumerate() {
-        let wanted = change.wanted.as_ref().filter(|wanted| !wanted.is_dir());
-        let Some(wanted) = wanted.filter(|_| change.is_rewrite()) else {
+        let Some(wanted) = change.wanted.as_ref().filter(|_| change.is_rewrite()) else {
             continue;
         };
-        let mut content = version.read(path.strip_prefix(mount).map_err(io::Error::other)?)?;
-        let staged = staging.join(index.to_string());
+        let read = || version.read(path.strip_prefix(mount).map_err(io::Error::other)?);
+        let mut staged = staging.join(index.to_string());
         if wanted.is_symlink() {
             let mut target = Vec::new();
-            content.read_to_end(&mut target)?;
+            read()?.read_to_end(&mut target)?;
             symlink(std::ffi::OsStr::from_bytes(&target), &staged)?;
             ignore_unmapped(lchown(&staged, Some(wanted.uid), Some(wanted.gid)))?;
             continue;
         }
-        let mut file = open(&staged, OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL)?;
-        io::copy(&mut content, &mut file)?;
-        set_attributes(&file, change, wanted)?;
+        if plan.overwritten.as_ref() == Some(path) {
+            // With both contents, the next sync can tell a half-written file from a container's.
+            create_file(&staging.join(OLD_CONTENT), &mut tree.open_file(path)?)?.sync_all()?;
+            staged = staging.join(NEW_CONTENT);
+        }
+        let entry = if wanted.is_dir() {
+            fs::create_dir(&staged)?;
+            open(&staged, OFlags::DIRECTORY)?
+        } else {
+            create_file(&staged, &mut read()?)?
+        };
+        set_attributes(&entry, change, wanted, &|| Ok(()))?;
         if syncs_each {
-            file.sync_all()?;
+            entry.sync_all()?;
         }
     }
-    if !syncs_each {
-        rustix::fs::syncfs(File::open(staging)?)?;
+    let directory = File::open(staging)?;
+    if syncs_each {
+        directory.sync_all()
+    } else {
+        Ok(rustix::fs::syncfs(directory)?)
     }
-    Ok(())
 }
 
-fn apply(tree: &Tree, staging: &Path, mount: &Path, plan: &Plan) -> io::Result<()> {
+fn create_file(path: &Path, content: &mut impl io::Read) -> io::Result<File> {
+    let mut file = open(path, OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL)?;
+    io::copy(content, &mut file)?;
+    Ok(file)
+}
+
+fn apply(tree: &Tree, staging: &Path, plan: &Plan, checkpoint: Checkpoint<'_>) -> io::Result<()> {
     for (path, change) in plan.changes.iter().rev() {
+        checkpoint()?;
         remove_obsolete(tree, path, change)?;
     }
     for (index, (path, change)) in plan.changes.iter().enumerate() {
         let Some(wanted) = &change.wanted else {
             continue;
         };
-        let (place, staged) = (tree.place(path)?, staging.join(index.to_string()));
-        let is_file = |file: &ListedFile| !file.is_dir() && !file.is_symlink();
-        if !change.is_rewrite() || wanted.is_dir() {
-            if change.is_rewrite() {
-                fs::create_dir(place.path())?;
-            }
-            if !wanted.is_symlink() {
-                set_attributes(&open(&place.path(), OFlags::RDONLY)?, change, wanted)?;
-            }
-        } else if path == mount && change.found.as_ref().is_some_and(is_file) {
-            // Running tasks have mounted this very file, and would lose their writes if it got a new inode.
+        checkpoint()?;
+        let place = tree.place(path)?;
+        if plan.overwritten.as_ref() == Some(path) {
+            let mut content = File::open(staging.join(NEW_CONTENT))?;
             let mut file = open(&place.path(), OFlags::WRONLY)?;
-            reserve(&file, staged.metadata()?.len())?;
-            let bytes = io::copy(&mut File::open(staged)?, &mut file)?;
+            reserve(&file, content.metadata()?.len())?;
+            let bytes = io::copy(&mut content, &mut file)?;
+            checkpoint()?;
             file.set_len(bytes)?;
-            set_attributes(&file, change, wanted)?;
+            checkpoint()?;
+            set_attributes(&file, change, wanted, checkpoint)?;
             file.sync_all()?;
-        } else {
-            fs::rename(staged, place.path())?;
+        } else if change.is_rewrite() {
+            fs::rename(staging.join(index.to_string()), place.path())?;
+        } else if !wanted.is_symlink() {
+            let entry = open(&place.path(), OFlags::RDONLY)?;
+            set_attributes(&entry, change, wanted, checkpoint)?;
+        }
+    }
+    Ok(())
+}
+
+/// Without it, the record could outlast a power loss that undoes the changes.
+fn flush(tree: &Tree, plan: &Plan) -> io::Result<()> {
+    if plan.changes.len() > MAX_SINGLE_SYNCS {
+        return Ok(rustix::fs::syncfs(&tree.0)?);
+    }
+    let mut changed = BTreeSet::new();
+    for (path, change) in &plan.changes {
+        if change.is_rewrite() {
+            changed.extend(path.parent());
+        } else if change.wanted.as_ref().is_some_and(|own| !own.is_symlink()) {
+            changed.insert(path.as_path());
+        }
+    }
+    // The record's own replacement syncs the top of the volume.
+    changed.remove(Path::new(""));
+    for path in changed {
+        let is_gone = |change: &Change| change.wanted.as_ref().is_none_or(ListedFile::is_symlink);
+        if plan.changes.get(path).is_some_and(is_gone) {
+            continue;
+        }
+        match tree.open_file(path) {
+            // The sync or a container has removed it.
+            Err(error) if is_absent(&error) => {}
+            opened => opened?.sync_all()?,
         }
     }
     Ok(())
@@ -194,27 +219,27 @@ fn remove_obsolete(tree: &Tree, path: &Path, change: &Change) -> io::Result<()> 
 }
 
 /// An owner or permissions that a container has set stay, because entrypoints give the files to their user.
-fn set_attributes(file: &File, change: &Change, wanted: &ListedFile) -> io::Result<()> {
+fn set_attributes(
+    file: &File,
+    change: &Change,
+    wanted: &ListedFile,
+    checkpoint: Checkpoint<'_>,
+) -> io::Result<()> {
     let found = change
         .found
         .as_ref()
         .filter(|found| found.is_dir() == wanted.is_dir());
     let found = found.filter(|found| !found.is_symlink());
-    // A directory that was created for a missing source has these.
-    let unlisted = ListedFile {
-        mode: DIRECTORY_MODE,
-        ..ListedFile::default()
-    };
-    let synced = change.synced.as_ref().unwrap_or(&unlisted);
-    let permissions = |file: &ListedFile| file.mode & 0o1777;
+    let synced = change.synced.clone().unwrap_or_else(unlisted);
     let owner = found.filter(|found| {
         change.is_beside_data || (found.uid, found.gid) != (synced.uid, synced.gid)
     });
     let mode = found.filter(|found| {
-        change.is_beside_data && found.is_dir() || permissions(found) != permissions(synced)
+        change.is_beside_data && found.is_dir() || permissions(found) != permissions(&synced)
     });
     let owner = owner.unwrap_or(wanted);
     ignore_unmapped(fchown(file, Some(owner.uid), Some(owner.gid)))?;
+    checkpoint()?;
     file.set_permissions(fs::Permissions::from_mode(permissions(
         mode.unwrap_or(wanted),
     )))

@@ -33,6 +33,11 @@ pub(super) fn is_plain(path: &Path) -> bool {
     components.all(|component| matches!(component, Component::Normal(_)))
 }
 
+/// Whether an error says that a path does not exist, or that something above it is no directory.
+pub(super) fn is_absent(error: &io::Error) -> bool {
+    matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory)
+}
+
 impl Tree {
     pub(super) fn open(root: &Path) -> io::Result<Self> {
         File::open(root).map(Self)
@@ -59,11 +64,7 @@ impl Tree {
     pub(super) fn find(&self, path: &Path) -> io::Result<Option<ListedFile>> {
         let found = self.place(path).and_then(|place| describe(&place.path()));
         match found {
-            Err(error)
-                if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) =>
-            {
-                Ok(None)
-            }
+            Err(error) if is_absent(&error) => Ok(None),
             other => other.map(Some),
         }
     }

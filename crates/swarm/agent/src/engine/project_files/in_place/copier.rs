@@ -19,6 +19,7 @@ use crate::engine::project_files::no_follow::reserve;
 pub(super) use crate::engine::project_files::no_follow::{open, path_of};
 
 const TEMPORARY: &str = ".skep-project-file";
+const NO_VERSION: &str = "none";
 
 pub(super) struct Copier<'a> {
     markers: &'a Path,
@@ -62,7 +63,10 @@ impl<'a> Copier<'a> {
             let _ = fs::remove_dir(&at);
         }
         let is_empty = fs::read_dir(&at).is_ok_and(|mut it| it.next().is_none());
-        copier.is_new = !at.exists() || is_empty && !is_writable;
+        copier.is_new = !at.try_exists()? || is_empty && !is_writable;
+        if copier.is_new {
+            copier.begin_all_changes(path, wanted)?;
+        }
         if is_writable && wanted.is_tracked && wanted.is_dir() {
             // A mount syncs whole or not at all.
             let conflicts = super::conflicts::find(markers, &at, path, Some(wanted))?;
@@ -130,11 +134,13 @@ impl<'a> Copier<'a> {
         }
         if found.as_ref().is_some_and(Entry::is_dir) {
             self.update_dir(at, path, &Entry::default())?;
+            self.begin_change(path)?;
             if fs::remove_dir(at).is_err() {
                 self.kept.extend(wanted.map(|_| path.to_owned()));
                 return Ok(());
             }
         } else if found.is_some() && wanted.is_none_or(Entry::is_dir) {
+            self.begin_change(path)?;
             fs::remove_file(at)?;
         }
         if let Some(new) = wanted {
@@ -205,6 +211,23 @@ impl<'a> Copier<'a> {
             self.update(&at.join(name), &path.join(name), Some(child), has_data)?;
         }
         Ok(())
+    }
+
+    /// Makes the path have no last version. Otherwise, if it is missing after an interruption, it would count as deleted on
+    /// the node, and a rollback would not bring it back.
+    fn begin_change(&self, path: &Path) -> io::Result<()> {
+        let link = version_link(self.markers, path);
+        match fs::remove_file(&link) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+            // The link also says that the path is the project's.
+            removed => removed.and_then(|()| symlink(NO_VERSION, link)),
+        }
+    }
+
+    fn begin_all_changes(&self, path: &Path, wanted: &Entry) -> io::Result<()> {
+        self.begin_change(path)?;
+        let mut children = wanted.children.iter();
+        children.try_for_each(|(name, child)| self.begin_all_changes(&path.join(name), child))
     }
 
     fn note_version(&self, path: &Path, entry: &Entry) -> io::Result<()> {
@@ -333,4 +356,37 @@ pub(super) fn write(at: &Path, entry: &Entry, owner: &Entry, in_place: bool) -> 
             .inspect_err(|_| _ = fs::remove_file(&temporary))?;
     }
     fs::rename(temporary, at)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_that_an_interrupted_update_has_removed_returns_with_a_rollback() {
+        let root = tempfile::tempdir().unwrap();
+        let markers = root.path().join("markers");
+        let source = root.path().join("www");
+        let page = source.join("page");
+        let update = |mode: u32, data: &str| {
+            let child = Entry {
+                mode,
+                data: data.into(),
+                ..Entry::default()
+            };
+            let project = Entry {
+                mode: 0o040_755,
+                children: [("page".to_owned(), child)].into(),
+                ..Entry::default()
+            };
+            Copier::run(&markers, &source, &project, true)
+        };
+        update(0o100_644, "1").unwrap();
+        // The update to a directory fails at its marker, just after it has removed the file.
+        fs::create_dir(marker(&markers, &page, None)).unwrap();
+        update(0o040_755, "").unwrap_err();
+        assert!(!page.exists());
+        update(0o100_644, "1").unwrap();
+        assert_eq!(fs::read_to_string(&page).unwrap(), "1");
+    }
 }
