@@ -102,11 +102,16 @@ pub enum Report {
     Inventory {
         addr: SocketAddr,
         volumes: BTreeMap<String, Content>,
+        /// The values of their label `skep.backup.secret`. `None` from a node that does not tell.
+        #[serde(default)]
+        backup_secrets: Option<BTreeMap<String, String>>,
     },
     /// One that has changed since, or that the engine has removed. One that is only missing from an inventory has vanished.
     Volume {
         name: String,
         content: Option<Content>,
+        #[serde(default)]
+        backup_secret: Option<String>,
     },
     Path {
         search: String,

@@ -151,7 +151,10 @@ secrets:
     });
     for (line, users) in [
         ("secret rm s_staff", "service: s_web"),
-        ("secret rm s_restic", "service: s_web"),
+        (
+            "secret rm s_restic",
+            "service: s_web; and the following volume: s_data",
+        ),
         ("secret rm keys.v2", "settings: --acme-dns, --backup-secret"),
         ("config rm page", "setting: --http-page"),
     ] {
@@ -161,9 +164,46 @@ secrets:
             "{refused}"
         );
     }
+    // The volume outlives its stack, and so does its password.
+    let removal = skep(manager, "stack rm s").ok();
+    assert!(removal.contains("Keeping secret s_restic"), "{removal}");
+    let refused = manager.docker(&["stack", "rm", "s"]).refused();
+    assert!(refused.contains("volume: s_data"), "{refused}");
+    skep(manager, "volume rm s_data").ok();
     manager.docker(&["stack", "rm", "s"]).ok();
     let left = manager
         .docker(&["secret", "ls", "--format", "{{.Name}}"])
         .ok();
     assert_eq!(left, "keys.v2");
+}
+
+#[test]
+fn a_password_stays_while_a_local_volume_on_any_node_names_it() {
+    let (mut cluster, _) = cluster_with_keys();
+    let await_users = |manager: &Host, expected: &str| {
+        skep_testkit::eventually(expected, || {
+            let listed =
+                String::from_utf8(manager.api("GET", "/swarm/references", None).unwrap().body)
+                    .unwrap();
+            let kinds = ["volumes", "nodes"].into_iter();
+            let kinds =
+                Vec::from_iter(kinds.filter(|kind| listed.contains(&format!("\"{kind}\""))));
+            (kinds.join(" ") == expected).then_some(()).ok_or(listed)
+        });
+    };
+    let create = "volume create --label skep.backup.secret=keys photos";
+    skep(&cluster.hosts[3], create).ok();
+    await_users(&cluster.hosts[0], "volumes");
+    let refused = cluster.hosts[0].docker(&["secret", "rm", "keys"]).refused();
+    assert!(refused.contains("volume: photos on "), "{refused}");
+
+    skep(&cluster.hosts[3], "volume rm photos").ok();
+    await_users(&cluster.hosts[0], "");
+    cluster.hosts[4].stop();
+    await_users(&cluster.hosts[0], "nodes");
+    let refused = cluster.hosts[0].docker(&["secret", "rm", "keys"]).refused();
+    assert!(refused.contains("has not said"), "{refused}");
+    cluster.hosts[4].start().unwrap();
+    await_users(&cluster.hosts[0], "");
+    cluster.hosts[0].docker(&["secret", "rm", "keys"]).ok();
 }

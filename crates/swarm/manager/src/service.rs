@@ -150,7 +150,7 @@ pub trait Diagnostics {
 pub struct Reference {
     /// The id of the version that is read, so that superseded versions can be removed.
     pub id: String,
-    /// Of the kind `services`, `volumes` or `settings`.
+    /// Of the kind `services`, `volumes`, `nodes` or `settings`.
     pub user: Subject,
 }
 

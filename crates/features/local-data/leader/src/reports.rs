@@ -20,13 +20,23 @@ const MAX_ERROR_CHARS: usize = 1000;
 
 pub async fn store(store: &Store, node: &str, report: Report) -> Result<(), ControlError> {
     let stored = match report {
-        Report::Inventory { addr, volumes } => {
-            return store_inventory(store, node, addr, volumes).await;
+        Report::Inventory {
+            addr,
+            volumes,
+            backup_secrets,
+        } => {
+            return store_inventory(store, node, addr, volumes, backup_secrets).await;
         }
-        Report::Volume { name, content } => {
-            store
-                .update(|tx| change_volume(tx, node, &name, content))
-                .await
+        Report::Volume {
+            name,
+            content,
+            backup_secret,
+        } => {
+            let change = |tx: &mut Tx| {
+                change_volume(tx, node, &name, content)?;
+                note_backup_secret(tx, node, &name, backup_secret)
+            };
+            store.update(change).await
         }
         Report::Path {
             search,
@@ -55,8 +65,12 @@ async fn store_inventory(
     node: &str,
     addr: SocketAddr,
     mut volumes: BTreeMap<String, Content>,
+    mut backup_secrets: Option<BTreeMap<String, String>>,
 ) -> Result<(), ControlError> {
     volumes.retain(|name, _| is_name(name));
+    if let Some(secrets) = &mut backup_secrets {
+        secrets.retain(|volume, secret| volumes.contains_key(volume) && is_name(secret));
+    }
     if volumes.len() > MAX_VOLUMES {
         return Err(ControlError::Invalid(format!(
             "the node has more than {MAX_VOLUMES} named volumes"
@@ -96,6 +110,7 @@ async fn store_inventory(
         addr,
         volumes: volumes.into_keys().collect(),
         is_outdated: false,
+        backup_secrets,
     };
     store
         .update(|tx| inventory.put(tx))
@@ -124,6 +139,27 @@ fn change_volume(
         end_claims(tx, node, name)?;
     }
     set_volume(tx, node, name, content)
+}
+
+fn note_backup_secret(
+    tx: &mut Tx,
+    node: &str,
+    volume: &str,
+    secret: Option<String>,
+) -> Result<(), TxError> {
+    let Some(mut inventory) = Inventory::of(tx, node)? else {
+        return Ok(());
+    };
+    let secret = secret.filter(|secret| is_name(secret) && inventory.volumes.contains(volume));
+    let secrets = inventory.backup_secrets.as_mut();
+    let Some(secrets) = secrets.filter(|secrets| secrets.get(volume) != secret.as_ref()) else {
+        return Ok(());
+    };
+    match secret {
+        Some(secret) => secrets.insert(volume.to_owned(), secret),
+        None => secrets.remove(volume),
+    };
+    inventory.put(tx)
 }
 
 fn set_volume(

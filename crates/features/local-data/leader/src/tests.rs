@@ -19,6 +19,7 @@ async fn list(store: &Store, node: &str, volumes: &[&str]) {
             .iter()
             .map(|it| ((*it).into(), Content::default()))
             .collect(),
+        backup_secrets: None,
     };
     reports::store(store, node, inventory).await.unwrap();
 }
@@ -58,6 +59,7 @@ async fn a_volume_that_is_reported_after_an_empty_start_is_noted_until_its_remov
         let removal = Report::Volume {
             name: "data".into(),
             content: None,
+            backup_secret: None,
         };
         reports::store(&store, "b", removal).await.unwrap();
         assert_eq!(left_on(&store).unwrap(), "");
@@ -227,7 +229,11 @@ async fn a_volume_that_is_created_away_from_the_data_is_a_warning_until_its_remo
             ..Content::default()
         });
         let name = "data".into();
-        let report = Report::Volume { name, content };
+        let report = Report::Volume {
+            name,
+            content,
+            backup_secret: None,
+        };
         reports::store(&store, node, report).await.unwrap();
         assert_eq!(
             levels(&store),

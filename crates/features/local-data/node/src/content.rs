@@ -8,16 +8,24 @@ use std::path::Path;
 
 use skep_engine::adopted::AdoptedVolume;
 use skep_engine::volume::{ANONYMOUS, DRIVER, RESTORED, Volumes};
-use skep_objects::INCOMING_LABEL;
 use skep_objects::api::volume::Volume;
 use skep_objects::local_data::storage::Storage;
 use skep_objects::volume_moves::Content;
+use skep_objects::{BACKUP_SECRET_LABEL, INCOMING_LABEL};
 use skep_runtime::device_mount::is_mounted;
 
 /// The entries of a host's directory whose times count.
 const MAX_ENTRIES: usize = 100;
 /// The same for a volume, with those of its subdirectories, the highest first.
 const MAX_VOLUME_ENTRIES: usize = 1000;
+
+/// What the managers are told about a volume.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Description {
+    pub content: Content,
+    /// The managers keep this secret from being removed.
+    pub backup_secret: Option<String>,
+}
 
 /// None if there is no such path.
 pub fn of_path(path: &Path) -> Option<Content> {
@@ -84,14 +92,24 @@ fn last_change(directory: &Path) -> i64 {
 }
 
 /// None unless a service can mount the volume by this name now, and it is not a replicated one.
-pub fn of_volume(volumes: &Volumes, name: &str) -> Option<Content> {
+pub fn describe(volumes: &Volumes, name: &str) -> Option<Description> {
     let volume = volumes.stored(name)?;
+    let labels = volume.labels.as_ref();
+    let secret = labels.and_then(|labels| labels.get(BACKUP_SECRET_LABEL));
+    Some(Description {
+        content: of_volume(volumes, &volume)?,
+        backup_secret: secret.map(|secret| secret.trim().to_owned()),
+    })
+}
+
+fn of_volume(volumes: &Volumes, volume: &Volume) -> Option<Content> {
+    let name = &volume.name;
     let is_replicated = volume.driver == DRIVER && volume.scope == "global";
-    let is_incomplete = has_label(&volume, INCOMING_LABEL);
-    if has_label(&volume, ANONYMOUS) || is_incomplete || is_replicated {
+    let is_incomplete = has_label(volume, INCOMING_LABEL);
+    if has_label(volume, ANONYMOUS) || is_incomplete || is_replicated {
         return None;
     }
-    let storage = storage_of(&volume);
+    let storage = storage_of(volume);
     if storage != Storage::Volume {
         // Its files are not looked at, because a file server may hang.
         return Some(Content {

@@ -7,12 +7,14 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use skep_agent::Executor;
 use skep_engine::Engine;
-use skep_objects::volume_moves::{Assignments, Content, MoveAssignment, Phase, Progress};
+use skep_objects::volume_moves::{Assignments, MoveAssignment, Phase, Progress};
 use skep_rpc::NodeIdentity;
 use skep_supervisor::StatusHandle;
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
+
+use crate::content::Description;
 
 /// The name under which a move holds a volume.
 pub const USER: &str = "move";
@@ -34,7 +36,7 @@ pub struct Context {
     /// Held while a volume is replaced, so that it is not reported as removed in between.
     pub renaming: Mutex<()>,
     /// The volumes that the managers know of. They outlast a session, so that a removal during an outage is reported.
-    pub reported: Mutex<BTreeMap<String, Content>>,
+    pub reported: Mutex<BTreeMap<String, Description>>,
 }
 
 impl Context {

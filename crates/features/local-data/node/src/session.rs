@@ -7,13 +7,14 @@ use std::time::Duration;
 
 use skep_agent::ManagerSession;
 use skep_async::spawn_blocking;
-use skep_objects::volume_moves::{Assignments, Content, MAX_VOLUMES, Phase, Progress, Report};
+use skep_objects::volume_moves::{Assignments, MAX_VOLUMES, Phase, Progress, Report};
 use skep_rpc::skep_v1::local_data_client::LocalDataClient;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 use tonic::Status;
 use tonic::transport::Channel;
 
+use crate::content::Description;
 use crate::context::Context;
 use crate::{content, source, target};
 
@@ -100,7 +101,7 @@ fn apply(context: &Arc<Context>, assignments: Assignments) {
 async fn describe(
     context: &Arc<Context>,
     names: Option<BTreeSet<String>>,
-) -> Result<BTreeMap<String, Option<Content>>, Status> {
+) -> Result<BTreeMap<String, Option<Description>>, Status> {
     if names.as_ref().is_some_and(BTreeSet::is_empty) {
         return Ok(BTreeMap::new());
     }
@@ -109,7 +110,7 @@ async fn describe(
         let (volumes, _renaming) = (context.engine.volumes(), context.renaming.lock());
         let names = names.unwrap_or_else(|| volumes.names()).into_iter();
         names
-            .map(|name| (name.clone(), content::of_volume(volumes, &name)))
+            .map(|name| (name.clone(), content::describe(volumes, &name)))
             .collect()
     });
     described.await.map_err(internal)
@@ -121,54 +122,61 @@ async fn send_inventory(context: &Arc<Context>, channel: &Channel) -> Result<(),
     let mut removed = Vec::from_iter(context.reported.lock().keys().cloned());
     removed.retain(|name| !all.contains_key(name));
     for name in removed {
-        send(
-            channel,
-            Report::Volume {
-                name,
-                content: None,
-            },
-        )
-        .await?;
+        send(channel, change_of(name, None)).await?;
     }
     let present = all
         .into_iter()
-        .filter_map(|(name, content)| Some((name, content?)));
-    let volumes = BTreeMap::from_iter(present);
+        .filter_map(|(name, description)| Some((name, description?)));
+    let present = BTreeMap::from_iter(present);
+    let mut volumes = BTreeMap::new();
+    let mut backup_secrets = BTreeMap::new();
+    for (name, description) in present.clone() {
+        if let Some(secret) = description.backup_secret {
+            backup_secrets.insert(name.clone(), secret);
+        }
+        volumes.insert(name, description.content);
+    }
     let inventory = Report::Inventory {
         addr: context.addr,
-        volumes: volumes.clone(),
+        volumes,
+        backup_secrets: Some(backup_secrets),
     };
     send(channel, inventory).await?;
-    *context.reported.lock() = volumes;
+    *context.reported.lock() = present;
     Ok(())
+}
+
+/// Without a description it says that the volume was removed.
+fn change_of(name: String, description: Option<&Description>) -> Report {
+    Report::Volume {
+        name,
+        content: description.map(|own| own.content),
+        backup_secret: description.and_then(|own| own.backup_secret.clone()),
+    }
 }
 
 async fn send_change(
     context: &Arc<Context>,
     channel: &Channel,
     name: String,
-    content: Option<Content>,
+    description: Option<Description>,
 ) -> Result<(), Status> {
-    let known = context.reported.lock().get(&name).copied();
-    if known == content {
+    let known = context.reported.lock().get(&name).cloned();
+    if known == description {
         return Ok(());
     }
-    if content.is_none() && has_lost_directory(context, &name).await? {
+    if description.is_none() && has_lost_directory(context, &name).await? {
         // An empty one has lost nothing, and a user may be replacing it by a link.
-        if known.is_some_and(|known| !known.is_empty) {
+        if known.is_some_and(|known| !known.content.is_empty) {
             send_inventory(context, channel).await?;
             recreate_directory(context, name).await?;
         }
         return Ok(());
     }
-    let change = Report::Volume {
-        name: name.clone(),
-        content,
-    };
-    send(channel, change).await?;
+    send(channel, change_of(name.clone(), description.as_ref())).await?;
     let mut reported = context.reported.lock();
-    match content {
-        Some(content) => reported.insert(name, content),
+    match description {
+        Some(description) => reported.insert(name, description),
         None => reported.remove(&name),
     };
     if reported.len() > MAX_VOLUMES {
@@ -225,7 +233,7 @@ async fn report(context: &Arc<Context>, channel: &Channel) -> Ended {
             () = sleep_until(link_check) => {
                 link_check = Instant::now() + LINK_CHECK_INTERVAL;
                 let reported = context.reported.lock();
-                let empty = reported.iter().filter(|(_, content)| content.is_empty);
+                let empty = reported.iter().filter(|(_, known)| known.content.is_empty);
                 changed.extend(empty.map(|(name, _)| name.clone()));
             }
             () = sleep_until(heartbeat), if !sent.is_empty() => {

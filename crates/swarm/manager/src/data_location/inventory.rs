@@ -34,6 +34,9 @@ pub struct Inventory {
     pub volumes: BTreeSet<String>,
     /// The node has been down since, or the managers have returned to an earlier state.
     pub is_outdated: bool,
+    /// By volume, the secret that its label `skep.backup.secret` names. `None` if the node has not told.
+    #[serde(default)]
+    pub backup_secrets: Option<BTreeMap<String, String>>,
 }
 
 /// A question to nodes whether they have a path.

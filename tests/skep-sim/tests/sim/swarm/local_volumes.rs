@@ -109,6 +109,7 @@ impl LocalVolumes {
                 reports.push(Report::Volume {
                     name,
                     content: None,
+                    backup_secret: None,
                 });
             }
         }
@@ -119,6 +120,7 @@ impl LocalVolumes {
                 // Nothing connects to it.
                 addr: ([127, 0, 0, 1], 1).into(),
                 volumes: current.clone(),
+                backup_secrets: None,
             });
         }
         for (name, content) in current {
@@ -127,7 +129,11 @@ impl LocalVolumes {
             if !sent.volumes.get(&name).is_some_and(is_known) {
                 sent.volumes.insert(name.clone(), content);
                 let content = Some(content);
-                reports.push(Report::Volume { name, content });
+                reports.push(Report::Volume {
+                    name,
+                    content,
+                    backup_secret: None,
+                });
             }
         }
         for (id, (progress, _)) in &self.progress {

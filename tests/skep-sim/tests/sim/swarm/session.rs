@@ -112,6 +112,7 @@ fn send_reports(
                 Report::Volume {
                     name,
                     content: None,
+                    ..
                 } => Some(Received::Removal(name)),
                 _ => None,
             })

@@ -57,6 +57,9 @@ pub(super) async fn remove(context: &Context, stack: &str) -> Result<(), CliErro
             };
             context.report(&format!("Removing {kind} {name}"));
             match context.client.delete(&format!("{path}/{id}")).await {
+                Err(error) if kind == "secret" && is_backup_password(context, id).await => {
+                    context.report(&format!("Keeping secret {name}: {}", error.reason()));
+                }
                 Err(error) if !error.is_not_found() => {
                     errors.push(CliError::new(format!(
                         "failed to remove {kind} {id}: {}",
@@ -78,6 +81,21 @@ pub(super) async fn remove(context: &Context, stack: &str) -> Result<(), CliErro
             "{}\nFailed to remove some resources from stack: {stack}",
             error.message
         ))
+    })
+}
+
+/// Whether a volume needs the secret for its backups, or may need it. It stays like the volume.
+async fn is_backup_password(context: &Context, secret: &str) -> bool {
+    if !crate::program::is_skep() {
+        return false;
+    }
+    // Without an answer, the refusal is reported as a failure.
+    let Ok(Value::Array(references)) = context.client.get("/swarm/references").await else {
+        return false;
+    };
+    references.iter().any(|reference| {
+        text(reference, "/id") == secret
+            && matches!(text(reference, "/user/kind"), "volumes" | "nodes")
     })
 }
 

@@ -26,6 +26,7 @@ fn swarm() -> Sim {
             addr: ([192, 0, 2, 1], 1).into(),
             volumes: [].into(),
             is_outdated: false,
+            backup_secrets: None,
         };
         sim.write(|tx| {
             inventory.put(tx)?;
