@@ -91,10 +91,12 @@ function drawDialog() {
       h("div", { class: "dialog-content" }, withErrors(options.content)),
       command && h("details", { class: "command" }, h("summary", null, "Equivalent command"), copyable(command)),
       error && h("p", { class: "error", role: "alert" }, error),
+      isBusy && h("p", { class: "hint" }, "This has begun, and continues if you close the dialog."),
       h(
         "div",
         { class: "dialog-end" },
-        button(options.act ? "Cancel" : "Close", closeDialog, { kind: "plain" }),
+        // Ending a request does not undo what the daemon has done, so only what has not begun can be cancelled.
+        button(options.act && !isBusy ? "Cancel" : "Close", closeDialog, { kind: "plain" }),
         options.act &&
           h(
             "button",

@@ -215,7 +215,12 @@ function toggleTheme() {
 }
 
 async function logOut() {
-  await requestJson("DELETE", "/session");
+  try {
+    await requestJson("DELETE", "/session");
+  } catch (error) {
+    notify(`You are still logged in: ${error instanceof Error ? error.message : error}`, "bad");
+    return;
+  }
   location.reload();
 }
 

@@ -12,6 +12,7 @@ pub(crate) async fn create(context: &Context, matches: &Matches) -> Result<(), C
     let key = api_keys::create();
     let user = User {
         name: matches.arg(0).trim().to_owned(),
+        ended_sessions: users::EndedSessions::default(),
         role,
         password: None,
         key: Some(api_keys::hash(&key)),

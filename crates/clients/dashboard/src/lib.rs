@@ -18,6 +18,7 @@ mod client_address;
 pub mod command;
 mod dashboard;
 mod deployer;
+mod ended_sessions;
 mod engine_routes;
 mod failed_passwords;
 mod forward;

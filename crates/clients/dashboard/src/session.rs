@@ -51,7 +51,7 @@ pub(crate) async fn route(dashboard: Dashboard, from: IpAddr, request: Request<B
                 Err(refusal) => refusal.into_response(),
             }
         }
-        (&Method::DELETE, "/session", _) => log_out(&dashboard),
+        (&Method::DELETE, "/session", _) => log_out(&dashboard, from, &parts).await,
         (&Method::GET, "/oidc/begin", Access::Team(_)) => {
             begin_at_provider(&dashboard, &parts).await
         }
@@ -155,7 +155,7 @@ async fn change_password(
     }
     team.forget();
     audit("done");
-    log_out(dashboard)
+    clear_cookie(dashboard)
 }
 
 async fn session(dashboard: &Dashboard, team: &Team, user: &User) -> Result<HeaderValue, CliError> {
@@ -164,7 +164,19 @@ async fn session(dashboard: &Dashboard, team: &Team, user: &User) -> Result<Head
     Ok(login.cookie(SESSION_COOKIE, &value, SESSION_LIFETIME.as_secs(), "Strict"))
 }
 
-fn log_out(dashboard: &Dashboard) -> Response {
+/// If the managers cannot store that, the cookie stays: the user sees the error, and can try again.
+async fn log_out(dashboard: &Dashboard, from: IpAddr, request: &Parts) -> Response {
+    if let Access::Team(team) = &dashboard.0.access {
+        match team.end_session(&request.headers).await {
+            Ok(Some(name)) => dashboard.audit(&name, from, "logged out", "done"),
+            Ok(None) => {}
+            Err(error) => return responses::failure(&error),
+        }
+    }
+    clear_cookie(dashboard)
+}
+
+fn clear_cookie(dashboard: &Dashboard) -> Response {
     let cookie = dashboard.0.login.cookie(SESSION_COOKIE, "", 0, "Strict");
     ([(header::SET_COOKIE, cookie)], StatusCode::NO_CONTENT).into_response()
 }

@@ -1,7 +1,7 @@
 //! The users of a dashboard on a manager, and their sessions.
 //!
 //! A session is a signed cookie. Like the users, the signing key is stored in the swarm. A session ends when it
-//! expires, the user is removed, or the password changes.
+//! expires, the user logs out or is removed, or the password changes.
 
 use std::time::{Duration, Instant};
 
@@ -17,6 +17,7 @@ use skep_client::{CliError, Client, filters};
 use tokio::sync::watch;
 
 use crate::api_keys;
+use crate::ended_sessions::SessionId;
 use crate::identity::{Identity, bearer, cookie};
 use crate::keys::random_key;
 use crate::users::{self, NAME_PREFIX, RECORD_LABEL, User, unix_seconds};
@@ -45,8 +46,8 @@ struct CachedUsers {
 #[derive(Debug, Serialize, Deserialize)]
 struct SessionClaim {
     name: String,
-    /// Seconds since 1970.
-    until: u64,
+    #[serde(flatten)]
+    id: SessionId,
 }
 
 impl Team {
@@ -156,7 +157,10 @@ impl Team {
         let key = self.key().await?;
         let claim = SessionClaim {
             name: user.name.clone(),
-            until: unix_seconds() + SESSION_LIFETIME.as_secs(),
+            id: SessionId {
+                until: unix_seconds() + SESSION_LIFETIME.as_secs(),
+                nonce: rand::random(),
+            },
         };
         let claim = serde_json::to_vec(&claim).map_err(|error| CliError::new(error.to_string()))?;
         let claim = URL_SAFE_NO_PAD.encode(claim);
@@ -178,18 +182,46 @@ impl Team {
                 stack: machine.stack,
             });
         }
-        let (claim, tag) = cookie(headers, SESSION_COOKIE)?.split_once('.')?;
-        let said: SessionClaim =
-            serde_json::from_slice(&URL_SAFE_NO_PAD.decode(claim).ok()?).ok()?;
-        let user = self.user(&said.name).await?;
-        let key = self.key().await.ok()?;
-        let tag = URL_SAFE_NO_PAD.decode(tag).ok()?;
-        hmac::verify(&key, &signed(claim, &user), &tag).ok()?;
-        (said.until > unix_seconds()).then_some(Identity {
+        let (user, session) = self.session(headers).await.ok()??;
+        (session.until > unix_seconds()).then_some(Identity {
             name: user.name,
             role: user.role,
             stack: user.stack,
         })
+    }
+
+    /// The session of a request's cookie, unless it is forged or has been ended. It may have expired.
+    async fn session(&self, headers: &HeaderMap) -> Result<Option<(User, SessionId)>, CliError> {
+        let decode = || {
+            let (text, tag) = cookie(headers, SESSION_COOKIE)?.split_once('.')?;
+            let claim: SessionClaim =
+                serde_json::from_slice(&URL_SAFE_NO_PAD.decode(text).ok()?).ok()?;
+            Some((text, claim, URL_SAFE_NO_PAD.decode(tag).ok()?))
+        };
+        let Some((text, claim, tag)) = decode() else {
+            return Ok(None);
+        };
+        let mut users = self.users().await?.into_iter();
+        let Some(user) = users.find(|user| user.name.eq_ignore_ascii_case(&claim.name)) else {
+            return Ok(None);
+        };
+        let is_genuine = hmac::verify(&self.key().await?, &signed(text, &user), &tag).is_ok();
+        let is_valid = is_genuine && !user.ended_sessions.contains(&claim.id);
+        Ok(is_valid.then_some((user, claim.id)))
+    }
+
+    /// Ends the session of a request on all managers. Returns its user's name, if it had a session.
+    pub(crate) async fn end_session(
+        &self,
+        headers: &HeaderMap,
+    ) -> Result<Option<String>, CliError> {
+        let Some((user, session)) = self.session(headers).await? else {
+            return Ok(None);
+        };
+        let end = |user: &mut User| user.ended_sessions.insert(session);
+        users::change(&self.client, &user.name, end).await?;
+        self.forget();
+        Ok(Some(user.name))
     }
 }
 
@@ -210,6 +242,7 @@ mod tests {
         *team.key.lock() = Some(hmac::Key::new(hmac::HMAC_SHA256, b"key"));
         let user = |password: &str| User {
             name: "Ann".into(),
+            ended_sessions: users::EndedSessions::default(),
             role: Role::Operator,
             password: Some(password.into()),
             key: None,
@@ -248,6 +281,7 @@ mod tests {
         let key = api_keys::create();
         know(User {
             name: "ci".into(),
+            ended_sessions: users::EndedSessions::default(),
             stack: None,
             role: Role::Operator,
             password: None,

@@ -17,6 +17,7 @@ pub(crate) async fn add(context: &Context, matches: &Matches) -> Result<(), CliE
     };
     let user = User {
         name,
+        ended_sessions: users::EndedSessions::default(),
         role,
         password,
         key: None,

@@ -15,6 +15,8 @@ pub(crate) use skep_objects::DASHBOARD_RECORD_LABEL as RECORD_LABEL;
 
 use skep_objects::api::role::Role;
 
+pub use crate::ended_sessions::EndedSessions;
+
 /// What names of the dashboard's objects begin with.
 pub(crate) const NAME_PREFIX: &str = "skep-dashboard-";
 const OWN_ROUTE: &str = "/dashboard/configs";
@@ -32,6 +34,8 @@ pub struct User {
     /// The stack of a key with the role `deployer`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stack: Option<String>,
+    #[serde(default, skip_serializing_if = "EndedSessions::is_empty")]
+    pub ended_sessions: EndedSessions,
 }
 
 /// A user, with the config that stores the record.

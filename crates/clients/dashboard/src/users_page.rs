@@ -100,6 +100,7 @@ async fn change(page_request: &PageRequest, asked: Change) -> Result<Value, CliE
         let key = asked.is_machine.then(api_keys::create);
         let user = User {
             name: asked.name.trim().to_owned(),
+            ended_sessions: users::EndedSessions::default(),
             role: asked.role.unwrap_or(Role::Viewer),
             password,
             key: key.as_deref().map(api_keys::hash),
@@ -155,6 +156,7 @@ mod tests {
     fn an_api_key_does_not_count_as_a_remaining_admin() {
         let user = |name: &str, role, key: Option<&str>| User {
             name: name.into(),
+            ended_sessions: users::EndedSessions::default(),
             role,
             password: None,
             key: key.map(str::to_owned),

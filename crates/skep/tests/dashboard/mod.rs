@@ -14,6 +14,7 @@ mod logs;
 mod problems;
 mod releases;
 mod runs;
+mod sessions;
 mod stacks;
 mod stateful;
 pub mod team;

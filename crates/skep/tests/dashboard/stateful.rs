@@ -116,7 +116,15 @@ fn restore(browser: &Browser) {
     browser.click("orders");
     browser.click("Restore");
     browser.see("Changes made since then are lost.");
+    let hold_request = "const send = window.fetch; window.fetch = (path, options) => String(path).includes('/restore?') \
+        ? new Promise((go) => window.release = go).then(() => send(path, options)) : send(path, options)";
+    browser.run(hold_request, &[]);
     browser.click("Restore");
+    // Nothing could stop it now, so Cancel is not offered.
+    browser.see("continues if you close the dialog");
+    assert!(!browser.text().contains("Cancel"));
+    browser.click("Close");
+    browser.run("window.release()", &[]);
     browser.see("orders restored.");
     scale(browser, "1");
 }

@@ -33,6 +33,7 @@ fn engine_answer(path: &str) -> Value {
     let machine = |role: Role| {
         let machine = User {
             name: role.to_string(),
+            ended_sessions: users::EndedSessions::default(),
             role,
             password: None,
             key: Some(api_keys::hash(&role.to_string())),
