@@ -13,8 +13,8 @@ use skep_store::{StoreObject as _, View};
 
 use crate::address_problems;
 use crate::data_location::data_move::DataMove;
-use crate::data_location::placement::way_out;
 use crate::data_location::slot::DataSlot;
+use crate::data_location::waiting::way_out;
 use crate::engines::Engines;
 use crate::image_records::{HeldBackImages, KeptImages};
 use crate::orchestrator::Hold;
@@ -103,7 +103,7 @@ fn row_of(view: &View, task: &Task) -> TaskRow {
         .then(|| DataSlot::of_task(view, task))
         .flatten();
     TaskRow {
-        way_out: slot.as_ref().map(way_out).unwrap_or_default(),
+        way_out: slot.map(|slot| way_out(view, &slot)).unwrap_or_default(),
         ..TaskRow::of(task)
     }
 }

@@ -3,14 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use skep_objects::swarmkit::{Task, TaskState};
+use skep_objects::swarmkit::{Task, TaskState, node_status::State};
 use skep_objects::task_state::FailedStep;
 use skep_store::View;
 use skep_store::records::{Json, NamedRecord, Record};
 
-use super::names::{Read, hostname, prefix};
+use super::names::{Read, hostname, prefix, recorded_host};
 use crate::rejections::has_never_started;
 use crate::transitions::is_live;
+use crate::volumes::replicated::state;
 
 /// After so many failed starts in a row, a slot leaves the node of a preferred mount.
 const MAX_FAILED_STARTS: usize = 3;
@@ -127,6 +128,27 @@ impl Claim {
             Some(tentative) if tentative.is_void(view) => tentative.previous.map(|claim| *claim),
             _ => Some(self),
         }
+    }
+
+    /// Whether the data has vanished, or its node is down or was removed.
+    #[must_use]
+    pub fn is_missing(&self, view: &View) -> bool {
+        let node = view.node(&self.node);
+        self.vanished.is_some() || node.is_none_or(|node| state(node) == State::Down)
+    }
+
+    /// What messages call its node.
+    #[must_use]
+    pub fn host(&self, view: &View) -> String {
+        recorded_host(view, &self.node, &self.hostname)
+    }
+
+    /// What messages call the nodes of `left_on`.
+    #[must_use]
+    pub fn hosts_left(&self, view: &View) -> Vec<String> {
+        let left = self.left_on.iter();
+        left.map(|(node, host)| recorded_host(view, node, host))
+            .collect()
     }
 
     /// Notes that an operator has chosen what this node has.

@@ -6,6 +6,7 @@ use skep_objects::volume_moves::Content;
 use skep_store::View;
 
 use super::claim::Claim;
+use super::mounts::DataUse;
 use super::names::{Read, argument_for, describe, hostname};
 use super::search::{copies, is_namesake};
 use super::slot::DataSlot;
@@ -34,8 +35,22 @@ pub fn is_in_doubt(view: &View, slot: &DataSlot, claim: &Claim) -> bool {
         .any(|task| task.node_id == *claim.node && has_run_since(task))
 }
 
+/// The node with a copy that an operator has to choose or reject. A claim that is in doubt is compared with the nodes first.
+pub(super) fn find_rival(
+    view: &View,
+    slot: &DataSlot,
+    data: &DataUse,
+    claim: &mut Claim,
+) -> Read<Option<String>> {
+    if data.is_data() && claim.rival.is_none() && is_in_doubt(view, slot, claim) {
+        compare_copies(view, claim)?;
+    }
+    let rival = claim.rival.clone();
+    Ok(rival.filter(|rival| view.node(rival).is_some()))
+}
+
 /// Notes in the claim which node has a rival copy, and which nodes cannot say.
-pub(super) fn compare_copies(view: &View, claim: &mut Claim) -> Read<()> {
+fn compare_copies(view: &View, claim: &mut Claim) -> Read<()> {
     let copies = copies(view, &claim.source)?;
     let Some(own) = copies.get(&claim.node) else {
         return Ok(());
@@ -67,18 +82,26 @@ pub fn is_rival(view: &View, claim: &Claim, node: &str, content: &Content) -> Re
 /// Why the slot's task waits, and how to end that.
 pub(super) fn choice(view: &View, slot: &DataSlot, claim: &Claim, rival: &str) -> String {
     let name = slot.name();
-    let command = |node| {
-        format!(
-            "`skep service move --no-copy {name} {}`",
-            argument_for(view, node)
-        )
+    let is_up = |node: &str| view.node(node).is_some_and(|own| state(own) != State::Down);
+    let option = |node: &str, copy: &str| {
+        if is_up(node) {
+            let node = argument_for(view, node);
+            format!("`skep service move --no-copy {name} {node}` uses {copy}")
+        } else {
+            format!("{copy} is out of reach")
+        }
+    };
+    let last_resort = if !is_up(rival) && !is_up(&claim.node) {
+        format!(". `skep service move --no-copy {name} NODE` starts without both")
+    } else {
+        String::new()
     };
     format!(
-        "{} was on {} in the managers' restored state, but {} has one that has changed since. {} uses that, and {} the first",
+        "{} was on {} in the managers' restored state, but {} has one that has changed since: {}, and {}{last_resort}",
         describe(&claim.source),
-        claim.hostname,
+        claim.host(view),
         hostname(view, rival),
-        command(rival),
-        command(&claim.node)
+        option(rival, "the changed one"),
+        option(&claim.node, "the first"),
     )
 }

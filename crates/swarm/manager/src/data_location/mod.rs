@@ -4,6 +4,7 @@
 //! - [`claim`] stores their node, and [`inventory`] what the nodes have.
 //! - [`search`] finds data that a slot has no claim on yet, once `reports` has no node to wait for.
 //! - [`placement`] tells the scheduler where a task has to run, and [`recording`] stores where it went.
+//! - [`waiting`] says how long a task waits for data that is missing, and how to end that.
 //! - [`data_move`] is the state of a move, which the orchestrator advances.
 //! - [`restore`] adapts these records to a backup, and [`doubt`] checks its claims against the nodes.
 //! - [`lost_node`] makes slots wait for a node that is being replaced.
@@ -29,3 +30,4 @@ pub mod restore;
 pub mod search;
 pub mod slot;
 pub mod takeover;
+pub mod waiting;

@@ -4,10 +4,11 @@ use std::fmt::Write as _;
 
 use sha2::{Digest as _, Sha256};
 use skep_objects::local_data::GROUP_PREFIX;
+use skep_objects::swarmkit::node_status::State;
 use skep_store::View;
 use skep_store::records::UnreadableRecord;
 
-use crate::volumes::replicated::host;
+use crate::volumes::replicated::{host, state};
 
 pub type Read<T> = Result<T, UnreadableRecord>;
 
@@ -56,4 +57,23 @@ pub fn argument_for<'a>(view: &'a View, node: &'a str) -> &'a str {
         .nodes()
         .any(|other| other.id != node && host(other) == name);
     if is_ambiguous { node } else { name }
+}
+
+/// What a message calls a node that had this host name when it was recorded. Its successor usually has the same name.
+#[must_use]
+pub fn recorded_host(view: &View, node: &str, recorded: &str) -> String {
+    let current = view.node(node);
+    let name = current.map_or(recorded, |own| host(own));
+    let is_gone = current.is_none_or(|own| state(own) == State::Down);
+    let has_namesake = || {
+        view.nodes()
+            .any(|other| other.id != node && host(other) == name)
+    };
+    if !is_gone || !has_namesake() {
+        name.to_owned()
+    } else if current.is_some() {
+        format!("{name} ({node})")
+    } else {
+        format!("the former {name}")
+    }
 }

@@ -3,8 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use prost_types::Timestamp;
-use skep_objects::swarmkit::node_spec::Availability;
 use skep_objects::swarmkit::{Node, Task, node_status::State};
 use skep_objects::timestamp::unix_nanos;
 use skep_store::records::NamedRecord as _;
@@ -12,14 +10,14 @@ use skep_store::{StoreObject as _, Tx, TxError, View};
 
 use super::claim::Claim;
 use super::data_move::DataMove;
-use super::doubt::{choice, compare_copies, is_in_doubt};
+use super::doubt::{choice, find_rival};
 use super::last_copy::{self, LastCopy};
-use super::lost_node::Replacement;
 use super::mounts::DataUse;
-use super::names::{Read, describe, is_group};
-use super::reports::{time_after, updated_at, wait_for_reports};
+use super::names::{Read, is_group};
+use super::reports::wait_for_reports;
 use super::search::{Found, find};
-use super::slot::{DataSlot, lost_after, own_lost_after};
+use super::slot::DataSlot;
+use super::waiting::{reason, sharers, time_left};
 use crate::clock::Moment;
 use crate::volumes::replicated::state;
 
@@ -70,19 +68,14 @@ pub fn decide(
         }
         match find(tx, slot, data, is_allowed, tx.now().seconds)? {
             Found::Own(mut claim) => {
-                if data.is_data() && claim.rival.is_none() && is_in_doubt(tx, slot, &claim) {
-                    compare_copies(tx, &mut claim)?;
+                let stored = claim.clone();
+                let rival = find_rival(tx, slot, data, &mut claim)?;
+                if claim != stored {
                     claim.put(tx)?;
                 }
-                if let Some(rival) = claim
-                    .rival
-                    .as_ref()
-                    .filter(|rival| tx.node(rival).is_some())
-                {
-                    return Ok(Decision::Wait(
-                        choice(tx, slot, &claim, rival),
-                        Duration::MAX,
-                    ));
+                if let Some(rival) = rival {
+                    let why = choice(tx, slot, &claim, &rival);
+                    return Ok(Decision::Wait(why, Duration::MAX));
                 }
                 claims.push((false, data, claim));
             }
@@ -94,14 +87,16 @@ pub fn decide(
             Found::Nothing => {}
         }
     }
+    // The task waits while any of its data has to be waited for, and then goes where the rest of it is.
+    for (_, data, claim) in claims.iter().filter(|(_, data, _)| data.is_data()) {
+        if let wait @ Decision::Wait(..) = by_claim(tx, slot, task, (data, claim), now)? {
+            return Ok(wait);
+        }
+    }
     let first = claims.iter().min_by_key(|(is_new, data, claim)| {
         let has_no_files = is_group(&data.source);
-        (
-            !data.is_data(),
-            has_no_files,
-            claim.vanished.is_none() && !Replacement::exists_for(tx, &claim.node),
-            *is_new,
-        )
+        let is_lost = data.is_data() && claim.is_missing(tx);
+        (!data.is_data(), has_no_files, is_lost, *is_new)
     });
     let Some((_, data, claim)) = first else {
         return Ok(hint.map_or(Decision::Anywhere, Decision::Try));
@@ -193,58 +188,6 @@ pub fn last_placed<'a>(tasks: impl Iterator<Item = &'a Arc<Task>>) -> Option<&'a
     placed.max_by_key(|task| task.created_at().as_ref().map(unix_nanos))
 }
 
-/// How much longer a task waits for data that has vanished, or whose node is down or was removed.
-fn time_left(
-    view: &View,
-    slot: &DataSlot,
-    (data, claim): (&DataUse, &Claim),
-    is_moving: bool,
-    now: Moment,
-) -> Read<Duration> {
-    if is_group(&data.source) {
-        return Ok(Duration::ZERO);
-    }
-    if data.is_data() && Replacement::exists_for(view, &claim.node) {
-        return Ok(Duration::MAX);
-    }
-    let is_moving = is_moving && data.is_data();
-    let mut limit = if is_moving {
-        own_lost_after(&slot.service).unwrap_or(Duration::MAX)
-    } else {
-        lost_after(view, &slot.service, data.is_data())
-    };
-    for (sharer, other) in sharers(view, data)? {
-        if other.node == claim.node {
-            limit = limit.max(lost_after(view, &sharer.service, true));
-        }
-    }
-    let is_drained = |node: &Node| {
-        let spec = node.spec.as_ref();
-        spec.is_some_and(|spec| spec.availability() == Availability::Drain)
-    };
-    let stamp = |seconds| Timestamp { seconds, nanos: 0 };
-    let since = match (claim.vanished, view.node(&claim.node)) {
-        (Some(vanished), Some(_)) => Some(stamp(vanished)),
-        // Draining a node that is down gives its data up.
-        (None, Some(node)) if is_drained(node) && !is_moving => None,
-        (None, Some(node)) => updated_at(node),
-        (_, None) => claim.restored.map(stamp),
-    };
-    let waited = since.map_or(Duration::MAX, |since| now.since(&since));
-    Ok(time_after(limit, waited))
-}
-
-/// The slots that have to run on one node because of this source.
-pub fn sharers(view: &View, data: &DataUse) -> Read<Vec<(DataSlot, Claim)>> {
-    if !data.is_shared {
-        return Ok(Vec::new());
-    }
-    let claims = Claim::on(view, &data.source)?.into_iter();
-    Ok(claims
-        .filter_map(|claim| Some((DataSlot::of_claim(view, &claim)?, claim)))
-        .collect())
-}
-
 fn without_data(
     view: &View,
     slot: &DataSlot,
@@ -258,31 +201,5 @@ fn without_data(
         let moved_on = nodes.rfind(|node| *node != claim.node);
         return Ok(moved_on.map_or(Decision::Anywhere, Decision::Try));
     }
-    let host = &claim.hostname;
-    let is_volume = !data.is_host_path;
-    let data = describe(&data.source);
-    let cause = match (view.node(&claim.node), claim.vanished) {
-        (None, _) => format!("{host}, which has {data} and was removed"),
-        (Some(_), Some(_)) => format!("{data}, which has vanished from {host}"),
-        (Some(_), None) => format!("{host}, which has {data} and is down"),
-    };
-    let is_down = claim.vanished.is_none() && view.node(&claim.node).is_some();
-    let recovery = if is_down {
-        format!("If the server is lost: skep node replace {host} ssh://HOST. ")
-    } else if Replacement::exists_for(view, &claim.node) {
-        format!("To restore what has a backup, repeat: skep node replace {host} ssh://HOST. ")
-    } else if is_volume {
-        format!("If it has a backup: skep volume restore {}. ", claim.source)
-    } else {
-        String::new()
-    };
-    let why = format!("waiting for {cause}. {recovery}{}", way_out(slot));
-    Ok(Decision::Wait(why, wait))
-}
-
-/// How an operator ends the wait for a slot's data.
-#[must_use]
-pub fn way_out(slot: &DataSlot) -> String {
-    let name = slot.name();
-    format!("To start without that data: skep service move --no-copy {name} NODE")
+    Ok(Decision::Wait(reason(view, slot, (data, claim)), wait))
 }

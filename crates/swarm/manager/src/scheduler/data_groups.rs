@@ -8,8 +8,8 @@ use skep_store::{TxError, View};
 
 use super::constraint::Constraint;
 use super::stacks::StackRecord;
-use crate::data_location::placement::sharers;
 use crate::data_location::slot::DataSlot;
+use crate::data_location::waiting::sharers;
 use crate::transitions::is_live;
 use crate::volumes::replicated::state;
 

@@ -4,6 +4,7 @@ mod advice;
 mod kept_data;
 mod model;
 mod rules;
+mod waits;
 
 use skep_objects::swarmkit::service_spec::Mode;
 use skep_objects::swarmkit::{

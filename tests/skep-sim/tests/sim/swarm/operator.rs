@@ -62,6 +62,12 @@ impl Swarm<'_> {
             .map_err(|status| status.message().to_owned())
     }
 
+    /// Changes the store directly, in place of a command that the simulation lacks.
+    pub fn write(&mut self, change: impl FnOnce(&mut Tx) -> Result<(), TxError> + Send + 'static) {
+        let store = self.managers.store().clone();
+        self.complete(async move { store.update(change).await.unwrap() });
+    }
+
     /// The volumes that `volume prune` leaves on a node.
     pub fn claimed_volumes(&mut self, node: &str) -> BTreeSet<String> {
         let mut client = LocalDataClient::new(self.managers.serving().unwrap().routes.clone());

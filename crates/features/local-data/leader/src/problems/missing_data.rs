@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use skep_manager::local_data::{
     Claim, DataSlot, Inventory, NodeVolume, argument_for, describe, hostname, is_path, may_turn_up,
 };
+use skep_manager::support::is_down;
 use skep_objects::problems::{Problem, list};
 use skep_store::{StoreObject as _, View};
 
@@ -23,7 +24,7 @@ pub fn started_without(view: &View, slot: &DataSlot, claim: &Claim) -> Option<St
     let nodes = nodes_with_old_data(view, claim);
     if nodes.is_empty() {
         let old = replaced_claim(view, slot, claim)?;
-        return Some(sentence(&old.source, [old.hostname.as_str()]));
+        return Some(sentence(&old.source, [old.host(view).as_str()]));
     }
     Some(sentence(
         &claim.source,
@@ -51,6 +52,7 @@ fn about(slot: &DataSlot, claim: &Claim, is_bad: bool) -> Problem {
 fn choose(view: &View, slot: &DataSlot, node: &str) -> String {
     let node = view
         .node(node)
+        .filter(|node| !is_down(node))
         .map_or("NODE", |node| argument_for(view, &node.id));
     format!("`skep service move --no-copy {} {node}`", slot.name())
 }
@@ -65,7 +67,7 @@ fn vanished(view: &View, slot: &DataSlot, claim: &Claim) -> Option<Problem> {
         text: format!(
             "The volume {volume} of {} has vanished from {}",
             slot.name(),
-            claim.hostname
+            claim.host(view)
         ),
         why: "the node lacks it, and no `volume rm` was reported".to_owned(),
         advice: format!(
@@ -103,7 +105,7 @@ fn left_behind(view: &View, slot: &DataSlot, claim: &Claim) -> Option<Problem> {
     let is_bad = slot.use_of(&claim.source)?.is_data() || name == slot.service.name();
     Some(Problem {
         text: format!("{name} has {}", started_without(view, slot, claim)?),
-        why: format!("it uses another one on {}", claim.hostname),
+        why: format!("it uses another one on {}", claim.host(view)),
         advice: format!(
             "choose the data that counts: {} returns to the old data if that node is up and active, and {} keeps the new. Neither deletes anything",
             choose(view, slot, there),
@@ -129,7 +131,7 @@ fn replaced(view: &View, slot: &DataSlot, claim: &Claim) -> Option<Problem> {
         text: format!(
             "{} has {}",
             slot.name(),
-            sentence(&old.source, [old.hostname.as_str()])
+            sentence(&old.source, [old.host(view).as_str()])
         ),
         why: format!(
             "a deployment has replaced it by {}, which was empty",
@@ -156,7 +158,8 @@ fn lost(view: &View, slot: &DataSlot, claim: &Claim) -> Option<Problem> {
     } else {
         "that node was removed"
     };
-    let hosts = claim.left_on.values().map(String::as_str);
+    let hosts = claim.hosts_left(view);
+    let hosts = hosts.iter().map(String::as_str);
     Some(Problem {
         text: format!("{} has {}", slot.name(), sentence(&claim.source, hosts)),
         why: why.to_owned(),

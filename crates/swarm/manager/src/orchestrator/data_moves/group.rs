@@ -7,8 +7,8 @@ use skep_objects::capabilities::Capability;
 use skep_objects::ids::new_id;
 use skep_objects::local_data::kind::MountKind;
 use skep_objects::local_data::storage::Storage;
-use skep_objects::swarmkit::Node;
 use skep_objects::swarmkit::node_spec::Availability;
+use skep_objects::swarmkit::{Node, Task};
 use skep_objects::volume_moves::Phase;
 use skep_store::records::Record as _;
 use skep_store::{StoreObject as _, View};
@@ -174,6 +174,21 @@ impl Group {
         })
     }
 
+    /// Names data on another node for which a running task's successor may have to wait.
+    fn missing_elsewhere(&self, view: &View) -> Option<String> {
+        let is_running = |task: &Arc<Task>| is_live(task) && task.node_id == *self.from;
+        let running = self.slots.values();
+        let running = running.filter(|slot| slot.tasks(view).any(is_running));
+        // `Group::of` has read these claims.
+        let mut claims = running.flat_map(|slot| slot.claims(view).unwrap_or_default());
+        let (_, claim) = claims.find(|(data, claim)| {
+            let has_files = data.is_data() && !is_group(&data.source);
+            has_files && claim.node != self.from && claim.is_missing(view)
+        })?;
+        let source = describe(&claim.source);
+        Some(format!("{source} on {} is out of reach", claim.host(view)))
+    }
+
     /// Why the data cannot be copied to any node.
     pub fn source_obstacle(&self, view: &View) -> Option<String> {
         if let Some(data) = self.fixed_data() {
@@ -182,16 +197,16 @@ impl Group {
                 describe(&data.source)
             ));
         }
-        if let Some(doubt) = self.doubt() {
+        if let Some(doubt) = self.doubt().or_else(|| self.missing_elsewhere(view)) {
             return Some(doubt);
         }
         if self.volumes().next().is_none() && !self.sources.iter().any(|source| is_group(source)) {
             return Some("it has only host paths, which are never copied".to_owned());
         }
-        let name = self
-            .claims
-            .first()
-            .map_or(hostname(view, &self.from), |it| &it.hostname);
+        let name = self.claims.first().map_or_else(
+            || hostname(view, &self.from).to_owned(),
+            |claim| claim.host(view),
+        );
         match view.node(&self.from) {
             None => Some(format!("{name} was removed")),
             Some(node) if is_down(node) => Some(format!("{name} is down")),
@@ -204,32 +219,11 @@ impl Group {
 
     /// Why the tasks cannot run on a node.
     pub fn refusal(&self, view: &View, node: &Arc<Node>) -> Option<String> {
-        if is_down(node) || availability(node) != Availability::Active {
-            return Some("it is down, drained or paused".to_owned());
-        }
-        let mut cluster = Cluster::default();
-        let at = cluster.set_node(Arc::clone(node));
-        view.tasks_by_node(&node.id)
-            .for_each(|it| cluster.apply_task(it));
-        for slot in self.slots.values() {
-            let needs = requirements_of(&slot.service);
-            let index = cluster.service_index(&slot.service.id);
-            let (state, here) = (cluster.node(at)?, cluster.tasks_of(index, at));
-            if let Some(refusal) = needs
-                .kind
-                .refusal(node)
-                .or(needs.refusal_by_others(state, here))
-            {
-                let mut refusals = Refusals::of(&needs);
-                refusals.add(refusal);
-                return Some(format!(
-                    "{} cannot run there ({})",
-                    slot.service.name(),
-                    refusals.explain()
-                ));
-            }
-            cluster.place(&new_id(), index, at, &Arc::new(needs.demand));
-        }
+        lack_of_room(view, self.slots.values(), node).or_else(|| self.unfinished_move(view, node))
+    }
+
+    /// The node is about to set aside a volume of the same name.
+    pub fn unfinished_move(&self, view: &View, node: &Node) -> Option<String> {
         let is_about = |it: &DataMove| it.volumes().any(|it| self.sources.contains(it));
         let is_busy = DataMove::leaving(view, &node.id).map_or(true, |it| it.iter().any(is_about));
         is_busy.then(|| "an earlier move from there has not ended".to_owned())
@@ -334,6 +328,41 @@ impl Group {
             ..DataMove::default()
         }
     }
+}
+
+/// Why the next tasks of these slots cannot all run on a node.
+pub fn lack_of_room<'a>(
+    view: &View,
+    slots: impl IntoIterator<Item = &'a DataSlot>,
+    node: &Arc<Node>,
+) -> Option<String> {
+    if is_down(node) || availability(node) != Availability::Active {
+        return Some("it is down, drained or paused".to_owned());
+    }
+    let mut cluster = Cluster::default();
+    let at = cluster.set_node(Arc::clone(node));
+    view.tasks_by_node(&node.id)
+        .for_each(|it| cluster.apply_task(it));
+    for slot in slots {
+        let needs = requirements_of(&slot.service);
+        let index = cluster.service_index(&slot.service.id);
+        let (state, here) = (cluster.node(at)?, cluster.tasks_of(index, at));
+        if let Some(refusal) = needs
+            .kind
+            .refusal(node)
+            .or(needs.refusal_by_others(state, here))
+        {
+            let mut refusals = Refusals::of(&needs);
+            refusals.add(refusal);
+            return Some(format!(
+                "{} cannot run there ({})",
+                slot.service.name(),
+                refusals.explain()
+            ));
+        }
+        cluster.place(&new_id(), index, at, &Arc::new(needs.demand));
+    }
+    None
 }
 
 /// Whether other slots have a preferred volume too, and it is the data of none on this node.

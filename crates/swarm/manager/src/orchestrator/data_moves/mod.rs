@@ -4,6 +4,7 @@
 
 mod exclusion;
 mod group;
+mod no_copy;
 pub mod places;
 pub mod requests;
 mod steps;
@@ -25,7 +26,8 @@ use crate::data_location::claim::{Claim, has_never_run};
 use crate::data_location::data_move::DataMove;
 use crate::data_location::inventory::Inventory;
 use crate::data_location::recording::{learn, note_end, note_kinds};
-use crate::data_location::slot::DataSlot;
+use crate::data_location::slot::{DataSlot, number_of};
+use crate::data_location::waiting::awaited_data;
 use crate::node_change::affects_tasks;
 use crate::pass::{Pass, Stage};
 
@@ -299,4 +301,29 @@ pub fn update_blocker(view: &View, service: &Service) -> Option<(String, bool)> 
         .filter(|moving| moving.phase != Phase::Committed);
     let worst = open.filter(blocks).max_by_key(DataMove::has_failed)?;
     Some((worst.status(view), worst.has_failed()))
+}
+
+/// Why an update must not stop one of these tasks: it runs, and its successor would only wait for data.
+pub fn missing_data<'a>(
+    view: &View,
+    service: &Service,
+    tasks: impl Iterator<Item = &'a Arc<Task>>,
+    now: Moment,
+) -> Option<String> {
+    let service = view.service(&service.id)?;
+    let mut running = tasks.filter(|task| {
+        slot::is_live(task)
+            && task.observed_state() == TaskState::Running
+            && view
+                .node(&task.node_id)
+                .is_some_and(|node| !service::is_down(node))
+    });
+    running.find_map(|task| {
+        let next = DataSlot::of_service(view, service, number_of(task))?;
+        if !next.has_data() || !service::is_dirty(view, service, task) {
+            return None;
+        }
+        // A task also waits for a record that cannot be read.
+        awaited_data(view, &next, now).unwrap_or_else(|error| Some(error.to_string()))
+    })
 }

@@ -18,7 +18,6 @@ use crate::data_location::names::{Read, describe, hostname};
 use crate::data_location::search::{Found, find};
 use crate::data_location::slot::DataSlot;
 use crate::orchestrator::service::{meets_constraints, task_spec};
-use crate::volumes::replicated::host;
 
 /// The kind and the nodes of each of the service's mounts.
 pub fn mount_places(view: &View, service: &Arc<Service>) -> Read<Vec<MountPlace>> {
@@ -36,7 +35,7 @@ pub fn mount_places(view: &View, service: &Arc<Service>) -> Read<Vec<MountPlace>
             hosts_by_kind
                 .entry(data.kind)
                 .or_default()
-                .extend(claim.map(|claim| claim.hostname));
+                .extend(claim.map(|claim| claim.host(view)));
         }
         if slots.is_empty() {
             hosts_by_kind.insert(MountKind::NotLocal, BTreeSet::new());
@@ -74,12 +73,10 @@ pub fn locate(view: &View, service: &Arc<Service>) -> Read<Vec<SlotData>> {
             };
             all.push(SlotData {
                 slot: slot.number,
+                hostname: claim.host(view),
+                left_on: claim.hosts_left(view),
                 source: claim.source,
-                hostname: view
-                    .node(&claim.node)
-                    .map_or(claim.hostname, |it| host(it).to_owned()),
                 node_id: claim.node,
-                left_on: claim.left_on.into_values().collect(),
                 move_failed: moving.as_ref().is_some_and(DataMove::has_failed),
                 is_stopped: moving.as_ref().is_some_and(|moving| moving.stops_tasks),
                 move_status: moving.map(|it| it.status(view)).unwrap_or_default(),
@@ -144,7 +141,7 @@ fn preview_slot(view: &View, slot: &DataSlot) -> Read<Vec<String>> {
             lines.push(format!(
                 "uses {} on {}",
                 describe(&claim.source),
-                claim.hostname
+                claim.host(view)
             ));
         }
     }

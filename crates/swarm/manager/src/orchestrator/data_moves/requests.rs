@@ -1,19 +1,19 @@
 //! Begins the move that `service move` asks for.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use skep_objects::local_data::MoveRequest;
-use skep_objects::swarmkit::Service;
+use skep_objects::swarmkit::Node;
 use skep_objects::volume_moves::Phase;
 use skep_store::records::NamedRecord as _;
-use skep_store::{StoreObject as _, Tx, TxError};
+use skep_store::{StoreObject as _, Tx, TxError, View};
 
 use super::group::Group;
-use super::places::locate;
+use super::no_copy::{self, FINISHING, NO_DATA};
 use crate::control_error::ControlError;
 use crate::data_location::data_move::DataMove;
-use crate::data_location::last_copy;
-use crate::data_location::search::new_claim;
+use crate::data_location::names::{Read, describe};
 use crate::data_location::slot::DataSlot;
 use crate::volumes::replicated::host;
 
@@ -23,102 +23,107 @@ pub fn begin(tx: &mut Tx, service: &str, request: &MoveRequest) -> Result<(), Co
     let service = found.ok_or_else(|| ControlError::not_found("service", service))?;
     let found = tx.node(&request.node).cloned();
     let target = found.ok_or_else(|| ControlError::not_found("node", &request.node))?;
-    let refused = |why: &str| {
-        ControlError::Invalid(format!(
-            "cannot move {} to {}: {why}",
-            service.name(),
-            host(&target)
-        ))
+    let mut slots = DataSlot::all_of(tx, &service);
+    slots.retain(|slot| {
+        slot.is_wanted(tx) && request.slot.is_none_or(|number| number == slot.number)
+    });
+    let outcome = if are_apart(tx, &slots).map_err(TxError::from)? {
+        Err("it has data on several nodes. Name one slot, as SERVICE.SLOT".to_owned())
+    } else if request.no_copy {
+        no_copy::settle(tx, &slots, &target)?
+    } else {
+        begin_copy(tx, slots, &target)?
     };
-    if request.no_copy {
-        claim_unlocated(tx, &service, request)?;
+    outcome.map_err(|why| {
+        let name = service.name();
+        ControlError::Invalid(format!("cannot move {name} to {}: {why}", host(&target)))
+    })
+}
+
+/// Whether the slots have their data on different nodes.
+fn are_apart(view: &View, slots: &[DataSlot]) -> Read<bool> {
+    let mut nodes = BTreeSet::new();
+    for slot in slots {
+        nodes.extend(main_node(view, slot)?);
     }
-    let mut located = locate(tx, &service).map_err(TxError::from)?;
-    located.retain(|it| request.slot.is_none_or(|slot| slot == it.slot));
-    let Some(from) = located.first().map(|it| it.node_id.clone()) else {
-        return Err(refused(
-            "it has no local data. A constraint moves its tasks",
-        ));
+    Ok(nodes.len() > 1)
+}
+
+/// The node of the slot's strongest mount.
+fn main_node(view: &View, slot: &DataSlot) -> Read<Option<String>> {
+    let first = slot.claims(view)?.into_iter().next();
+    Ok(first.map(|(_, claim)| claim.node))
+}
+
+/// The inner error is the reason for a refusal, which has to undo the transaction.
+fn begin_copy(
+    tx: &mut Tx,
+    slots: Vec<DataSlot>,
+    target: &Arc<Node>,
+) -> Result<Result<(), String>, TxError> {
+    let mut nodes = slots.iter().map(|slot| main_node(tx, slot).transpose());
+    let Some(from) = nodes.find_map(|node| node).transpose()? else {
+        return Ok(Err(NO_DATA.to_owned()));
     };
-    if request.slot.is_none() && located.iter().any(|it| it.node_id != from) {
-        return Err(refused(
-            "it has data on several nodes. Name one slot, as SERVICE.SLOT",
-        ));
-    }
-    let slots = located
-        .iter()
-        .filter_map(|it| DataSlot::of_service(tx, &service, it.slot));
-    let group = Group::of(tx, slots.collect(), &from).map_err(TxError::from)?;
+    let elsewhere = data_elsewhere(tx, &slots, &from)?;
+    let group = Group::of(tx, slots, &from)?;
+    let mut has_cancelled = false;
     for slot in group.slots.values() {
-        let Some(other) = DataMove::of(tx, slot, &from).map_err(TxError::from)? else {
+        let Some(other) = DataMove::of(tx, slot, &from)? else {
             continue;
         };
         // A client repeats its request after an election.
-        if other.to == target.id
-            && other.skips_copy == request.no_copy
-            && other.phase != Phase::Failed
-        {
-            return Ok(DataMove {
+        if other.to == target.id && !other.skips_copy && other.phase != Phase::Failed {
+            let repeated = DataMove {
                 is_requested: true,
                 failures: 0,
                 ..other
-            }
-            .put(tx)?);
+            };
+            return repeated.put(tx).map(Ok);
         }
         if other.blocks_tasks() {
-            return Err(refused("another move is about to finish"));
+            return Ok(Err(FINISHING.to_owned()));
         }
         other.remove(tx)?;
+        has_cancelled = true;
     }
+    let without_copy = |why: String| {
+        let host = host(target);
+        format!("{why}. With --no-copy it starts with whatever data {host} has")
+    };
     if from == target.id {
-        if group.must_leave(tx) && !request.no_copy {
-            return Err(refused("it is drained, or does not meet the constraints"));
+        if group.must_leave(tx) {
+            let why = "it is drained, or does not meet the constraints";
+            return Ok(Err(why.to_owned()));
         }
-        for mut claim in group.claims.into_iter().filter(|_| request.no_copy) {
-            claim.accept(tx.now().seconds);
-            claim.put(tx)?;
-        }
-        return Ok(());
+        let unsettled = elsewhere.filter(|_| !has_cancelled);
+        return Ok(unsettled.map(without_copy).map_or(Ok(()), Err));
     }
-    if let Some(why) = group.refusal(tx, &target) {
-        return Err(refused(&why));
+    if let Some(why) = group.refusal(tx, target) {
+        return Ok(Err(why));
     }
-    let obstacle = group
-        .source_obstacle(tx)
-        .or_else(|| group.target_obstacle(tx, &target));
-    if let Some(why) = obstacle.filter(|_| !request.no_copy) {
-        return Err(refused(&format!(
-            "{why}. With --no-copy it starts with whatever data {} has",
-            host(&target)
-        )));
+    let obstacle = elsewhere
+        .or_else(|| group.source_obstacle(tx))
+        .or_else(|| group.target_obstacle(tx, target));
+    if let Some(why) = obstacle {
+        return Ok(Err(without_copy(why)));
     }
     let moving = DataMove {
         is_requested: true,
-        skips_copy: request.no_copy,
-        phase: if request.no_copy {
-            Phase::Stopping
-        } else {
-            Phase::Copying
-        },
         ..group.new_move(Ok(target.id.clone()), tx.now().seconds)
     };
-    Ok(moving.put(tx)?)
+    moving.put(tx).map(Ok)
 }
 
-/// Takes the operator's choice for the volumes whose newest copy the managers have not found yet.
-fn claim_unlocated(
-    tx: &mut Tx,
-    service: &Arc<Service>,
-    request: &MoveRequest,
-) -> Result<(), TxError> {
-    let mut slots = DataSlot::all_of(tx, service);
-    slots.retain(|slot| request.slot.is_none_or(|number| number == slot.number));
-    for slot in &slots {
-        for data in &slot.uses {
-            if last_copy::applies(tx, slot, data)? {
-                new_claim(tx, slot, &data.source, &request.node, tx.now().seconds).put(tx)?;
+/// Names data of the slots that a copy from the node would leave out.
+fn data_elsewhere(view: &View, slots: &[DataSlot], node: &str) -> Read<Option<String>> {
+    for slot in slots {
+        for (data, claim) in slot.claims(view)? {
+            if data.is_data() && claim.node != node {
+                let source = describe(&claim.source);
+                return Ok(Some(format!("{source} is on {}", claim.host(view))));
             }
         }
     }
-    Ok(())
+    Ok(None)
 }

@@ -197,18 +197,12 @@ fn commit(tx: &mut Tx, moving: &DataMove, group: &Group) -> Result<(), TxError> 
         .into_iter()
         .filter(|it| moving.sources.contains(&it.source))
     {
-        let former = (claim.node.clone(), claim.hostname.clone());
-        let had_vanished = claim.vanished.is_some();
-        let mut claim = claim.at(tx, &moving.to, tx.now().seconds);
-        if moving.skips_copy {
-            claim.accept(tx.now().seconds);
-            // The operator may have thought of only one of the volumes.
-            let is_on = |node| NodeVolume::is_on(tx, &claim.source, node);
-            if !had_vanished && is_on(&moving.from) && !is_on(&moving.to) {
-                claim.left_on.extend([former]);
-            }
-        }
-        claim.put(tx)?;
+        let moved = if moving.skips_copy {
+            claim_without_copy(tx, claim, &moving.to)
+        } else {
+            claim.at(tx, &moving.to, tx.now().seconds)
+        };
+        moved.put(tx)?;
     }
     info!(
         volume.name = moving.subject(),
@@ -216,6 +210,18 @@ fn commit(tx: &mut Tx, moving: &DataMove, group: &Group) -> Result<(), TxError> 
         "data of a service is now on another node"
     );
     Ok(())
+}
+
+/// The claim once an operator has chosen whatever the node has.
+pub fn claim_without_copy(tx: &Tx, old: Claim, node: &str) -> Claim {
+    let is_on = |node| NodeVolume::is_on(tx, &old.source, node);
+    // The operator may have thought of only one of the volumes.
+    let is_left = old.vanished.is_none() && is_on(&old.node) && !is_on(node);
+    let left = is_left.then(|| (old.node.clone(), old.hostname.clone()));
+    let mut claim = old.at(tx, node, tx.now().seconds);
+    claim.accept(tx.now().seconds);
+    claim.left_on.extend(left);
+    claim
 }
 
 /// Moves only the tasks.

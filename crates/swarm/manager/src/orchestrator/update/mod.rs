@@ -138,6 +138,12 @@ pub fn advance(
         service = begin(pass, &service)?;
     }
     let mut config = Config::of(&service);
+    let tasks = seen.slots.iter().flat_map(|(_, tasks)| tasks);
+    if let Some(why) = data_moves::missing_data(pass.tx, &service, tasks, pass.now) {
+        let reason = format!("because the new task could not start: {why}. Then update again");
+        fail(pass, &service, &config, &reason)?;
+        return Ok((None, Vec::new(), None));
+    }
     if wait_for_copy(pass, &service, &config)? {
         return Ok((None, Vec::new(), None));
     }
