@@ -8,19 +8,18 @@ use std::sync::Arc;
 
 use skep_objects::swarmkit::{Node, TaskState};
 use skep_objects::volume_moves::Phase;
-use skep_store::records::NamedRecord as _;
-use skep_store::{Tx, TxError, View};
+use skep_store::records::{NamedRecord as _, Record as _};
+use skep_store::{StoreObject as _, Tx, TxError, View};
 
 use super::group::{Group, lack_of_room};
 use super::steps::claim_without_copy;
+use crate::data_location::claim::Claim;
 use crate::data_location::data_move::DataMove;
 use crate::data_location::last_copy;
-use crate::data_location::mounts::SlotMounts;
 use crate::data_location::names::Read;
 use crate::data_location::search::new_claim;
 use crate::data_location::slot::DataSlot;
 use crate::orchestrator::service::is_down;
-use crate::transitions::is_live;
 
 /// The inner error is the reason for a refusal, which has to undo the transaction.
 pub fn settle(
@@ -101,26 +100,23 @@ fn claim_unlocated(tx: &mut Tx, slot: &DataSlot, node: &str) -> Result<(), TxErr
     Ok(())
 }
 
-/// A hook, or an update that was rolled back, waits for data that the service's own spec does not mount.
+/// A hook, or an update that was rolled back, waits for data that the service's own spec does not mount. Data that is within
+/// reach stays as it is, for a later spec.
 fn give_up_unmounted(tx: &mut Tx, slot: &DataSlot, node: &str) -> Result<(), TxError> {
-    let previous = slot.service.previous_spec.as_ref();
-    let previous = previous.and_then(|spec| spec.task.as_deref());
-    let mut uses = SlotMounts::new(tx, &slot.service, slot.number, previous).local_uses();
-    let pending = tx
-        .tasks()
-        .filter(|task| task.node_id.is_empty() && is_live(task));
-    for other in pending.filter_map(|task| DataSlot::of_task(tx, task)) {
-        if other.service.id == slot.service.id && other.number == slot.number {
-            uses.extend(other.uses);
-        }
-    }
-    uses.retain(|data| slot.use_of(&data.source).is_none());
-    for data in uses {
-        let claim = slot.claim(tx, &data.source)?;
-        // Data that is within reach is there for a later spec.
-        if let Some(claim) = claim.filter(|claim| claim.is_missing(tx) || claim.rival.is_some()) {
-            claim_without_copy(tx, claim, node).put(tx)?;
-        }
+    let is_unmounted = |claim: &Claim| {
+        claim.service == slot.service.name()
+            && claim.slot == slot.number
+            && slot.use_of(&claim.source).is_none()
+    };
+    // An unreadable record of another slot must not block the way out.
+    let unmounted = Claim::all(tx).flatten().filter(is_unmounted);
+    let mut claims = Vec::from_iter(unmounted.filter_map(|claim| claim.effective(tx)));
+    claims.retain(|claim| claim.is_missing(tx) || claim.rival.is_some());
+    for old in claims {
+        // It keeps `volume prune` from what a node that is down still has.
+        let is_data = old.is_data;
+        let claim = claim_without_copy(tx, old, node);
+        Claim { is_data, ..claim }.put(tx)?;
     }
     Ok(())
 }
