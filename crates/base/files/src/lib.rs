@@ -6,11 +6,12 @@
 //!
 //! [`FileError`] says which operation failed on which file; the errors of other crates contain it. [`go_mode`] has the
 //! modes of files as Go's programs send and store them. [`in_user_namespace`] says whether root may do everything to files.
-//! [`mountinfo`] parses the mount table.
+//! [`mountinfo`] parses the mount table. [`reserve`] is the free space that bulk writes leave.
 
 mod error;
 pub mod go_mode;
 pub mod mountinfo;
+pub mod reserve;
 mod user_namespace;
 
 use std::ffi::OsString;

@@ -7,13 +7,13 @@ import { request, splitFrames } from "./api.js";
 import { h } from "./dom.js";
 import { plural } from "./format.js";
 import { isWanted, tasksOf } from "./live.js";
+import { visibleText } from "./log-lines.js";
 import { hasProblem, withCode } from "./problems.js";
 import { redraw } from "./redraw.js";
 import { hostNameById, taskName } from "./swarm.js";
 import { link, timeElement } from "./ui.js";
 
 const MAX_LINES = 12;
-const ESCAPES = /\x1b\[[\d;?]*[ -/]*[@-~]/g;
 
 /** @param {any} service */
 export function lastFailure(service) {
@@ -88,6 +88,6 @@ async function readLines(id, isPlain) {
     isPlain,
     (_, bytes) => (text += decoder.decode(bytes, { stream: true })),
   )(new Uint8Array(await answer.arrayBuffer()));
-  const lines = text.replace(ESCAPES, "").replaceAll("\r", "").split("\n").filter(Boolean);
+  const lines = text.split("\n").map(visibleText).filter(Boolean);
   return lines.slice(-MAX_LINES);
 }

@@ -13,10 +13,33 @@ import { taskName } from "./swarm.js";
  *   isWanted?: boolean, letters?: number }} LogLine
  */
 
-const ESCAPES = /\x1b(?:\[[\d;?]*[ -/]*[@-~]|\][^\x07\x1b]*(?:\x07|\x1b\\)|[@-_])/g;
+/** A control sequence, a string such as a title, any other escape sequence, or a control character. Each may be cut off. */
+const CONTROLS =
+  /(\x1b\[[ -?]*[@-~]?|\x1b\][^\x07\x1b]*\x07?|\x1b[PX^_][^\x1b]*|\x1b[ -/]*[0-~]?|[\x00-\x08\x0a-\x1f\x7f-\x9f])/;
 
-/** @param {string} text */
-export const withoutEscapes = (text) => (text.includes("\x1b") ? text.replace(ESCAPES, "") : text);
+/**
+ * The text that a line of output shows. The rules are those of `visible` in the crate skep-lines.
+ * @param {string} line
+ */
+export function visibleText(line) {
+  let text = "";
+  // The cursor has returned to the first column, so the next character begins the line again.
+  let hasReturned = false;
+  const print = (/** @type {string} */ more) => {
+    text = hasReturned ? more : text + more;
+    hasReturned = false;
+  };
+  line.split(CONTROLS).forEach((part, index) => {
+    if (index % 2 === 0) return part && print(part);
+    const action = part.startsWith("\x1b[") ? part.at(-1) : "";
+    const first = Number(/\d+/.exec(part)?.[0] ?? 0);
+    if (part === "\r" || (action === "G" && first <= 1)) hasReturned = true;
+    else if (part === "\b" && !hasReturned) text = text.slice(0, /[\udc00-\udfff]/.test(text.slice(-1)) ? -2 : -1);
+    else if (action === "C" || action === "G") print(" ");
+    else if (action === "K" && (first > 0 || hasReturned)) text = "";
+  });
+  return text;
+}
 
 /**
  * Who wrote a line, by its attributes: they are the same for all lines of a task.
@@ -37,14 +60,15 @@ function writerOf(attributes) {
   return writer;
 }
 
-/** @param {string} record @param {boolean} isOfTasks @param {boolean} isError @returns {LogLine} */
+/**
+ * The text is still as it was written, because the record may be a part of a line.
+ * @param {string} record @param {boolean} isOfTasks @param {boolean} isError @returns {LogLine}
+ */
 export function parseLogLine(record, isOfTasks, isError) {
   const afterTime = record.indexOf(" ") + 1;
   const begin = isOfTasks ? record.indexOf(" ", afterTime) + 1 : afterTime;
   const { task, from } = isOfTasks ? writerOf(record.slice(afterTime, begin)) : { task: "", from: "" };
-  let text = withoutEscapes(record.slice(begin));
-  if (text.endsWith("\r")) text = text.slice(0, -1);
-  return { at: record.slice(0, afterTime - 1), from, task, text, isError };
+  return { at: record.slice(0, afterTime - 1), from, task, text: record.slice(begin), isError };
 }
 
 /**

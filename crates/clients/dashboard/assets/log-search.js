@@ -7,7 +7,7 @@ import { Refusal, request, splitJsonLines } from "./api.js";
 import { h } from "./dom.js";
 import { dateText, parseTime, plural } from "./format.js";
 import { hue } from "./live.js";
-import { withoutEscapes } from "./log-lines.js";
+import { visibleText } from "./log-lines.js";
 import { redraw } from "./redraw.js";
 import { serviceName, STACK_LABEL } from "./swarm.js";
 import { releaseLink, releaseOfTask, timelineOf } from "./timeline.js";
@@ -46,7 +46,7 @@ export function logSearchView(services) {
       h("time", { title: line.Time }, dateText(parseTime(line.Time))),
       h("span", { class: "log-from", style: { "--hue": hue(name) } }, line.Slot ? `${name}.${line.Slot}` : name),
       release && releaseLink(stack, release),
-      h("span", { class: "log-text" }, withoutEscapes(line.Text.trimEnd())),
+      h("span", { class: "log-text" }, visibleText(line.Text).trimEnd()),
     );
   };
   return card(

@@ -5,7 +5,7 @@
 
 import { get, openStream, request, splitFrames } from "./api.js";
 import { parseTime } from "./format.js";
-import { parseLogLine } from "./log-lines.js";
+import { parseLogLine, visibleText } from "./log-lines.js";
 
 /** @typedef {import("./log-lines.js").LogLine} LogLine */
 /**
@@ -80,6 +80,33 @@ function logPath(source, { since, until, tail, follow }) {
   return `${source.path.split("?")[0]}?${query}`;
 }
 
+/** The least that the engine puts in a record whose line goes on, and the most that is shown as one line. */
+const MIN_PART_BYTES = 16_381;
+const MAX_LINE_LENGTH = 512 << 10;
+/** What stands before each further part of a long line where there are no frames: of containers, and of tasks. */
+const PART_HEAD = /\d{4}-\d\d-\d\dT[\d:]{8}\.\d{9}Z /g;
+const TASK_PART_HEAD = /\d{4}-\d\d-\d\dT[\d:]{8}\.\d{9}Z \S*com\.docker\.swarm\.task\.id=\S* /g;
+
+/** @param {string} text */
+const isAsLongAsPart = (text) =>
+  text.length >= MIN_PART_BYTES / 3 && new TextEncoder().encode(text).length >= MIN_PART_BYTES;
+
+/**
+ * Finds the records in a line of a terminal's output.
+ * @param {string} line @param {RegExp} head
+ */
+function recordsOf(line, head) {
+  const records = [];
+  let start = 0;
+  for (const { index } of isAsLongAsPart(line) ? line.matchAll(head) : []) {
+    // An earlier time is the program's own text.
+    if (!isAsLongAsPart(line.slice(start, index))) continue;
+    records.push(line.slice(start, index));
+    start = index;
+  }
+  return [...records, line.slice(start)];
+}
+
 /**
  * Cuts what the engine sends into lines. Each frame is a record; long lines come as several, of which only
  * the last has an end.
@@ -87,24 +114,25 @@ function logPath(source, { since, until, tail, follow }) {
  */
 function lineReader(source, onLine) {
   const decoder = new TextDecoder();
-  /** @type {Map<string, LogLine>} */
+  /** @type {Map<string, string>} */
   const unfinished = new Map();
   const record = (/** @type {string} */ text, /** @type {boolean} */ isError) => {
-    const isWhole = text.endsWith("\n");
-    let line = parseLogLine(isWhole ? text.slice(0, -1) : text, source.isOfTasks, isError);
+    const line = parseLogLine(text, source.isOfTasks, isError);
+    // A short record without an end is the last output of a program.
+    const goesOn = !text.endsWith("\n") && isAsLongAsPart(line.text);
     const writer = line.task + isError;
-    const before = unfinished.get(writer);
-    if (before) line = { ...before, text: before.text + line.text };
-    if (isWhole) unfinished.delete(writer);
-    else unfinished.set(writer, line);
-    if (isWhole) onLine(line);
+    line.text = (unfinished.get(writer) ?? "") + line.text;
+    unfinished.delete(writer);
+    if (goesOn && line.text.length < MAX_LINE_LENGTH) unfinished.set(writer, line.text);
+    else onLine({ ...line, text: visibleText(line.text) });
   };
+  const head = source.isOfTasks ? TASK_PART_HEAD : PART_HEAD;
   let kept = "";
   return splitFrames(source.isPlain, (stream, bytes) => {
     if (!source.isPlain) return record(decoder.decode(bytes), stream === 2);
     const parts = (kept + decoder.decode(bytes, { stream: true })).split("\n");
     kept = parts.pop() ?? "";
-    for (const part of parts) record(part + "\n", false);
+    for (const text of parts.flatMap((part) => recordsOf(part + "\n", head))) record(text, false);
   });
 }
 

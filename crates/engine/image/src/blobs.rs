@@ -236,6 +236,7 @@ impl BlobWriter<'_> {
 
 impl Write for BlobWriter<'_> {
     fn write(&mut self, content: &[u8]) -> io::Result<usize> {
+        skep_files::reserve::check(self.file.as_file(), content.len() as u64)?;
         let written = self.file.write(content)?;
         self.hash.update(&content[..written]);
         self.size_bytes += written as u64;

@@ -264,6 +264,8 @@ impl<'a> Download<'a> {
         if part.is_empty() {
             return Ok(());
         }
+        skep_files::reserve::check(&self.file, part.len() as u64)
+            .map_err(ImageError::io("write", self.path))?;
         self.hash.update(part);
         self.done += part.len() as u64;
         if self.done > self.total {

@@ -224,6 +224,9 @@ async fn receive<E: std::fmt::Display>(
             }
             Err(_) => return (state, Err(ReceiveError::Client(UploadError::Idle))),
         };
+        if let Err(error) = skep_files::reserve::check(&*file, part.len() as u64) {
+            return (state, Err(ReceiveError::File(error)));
+        }
         if let Err(error) = file.write_all(&part).await {
             return (state, Err(ReceiveError::File(error)));
         }

@@ -239,7 +239,7 @@ fn a_volume_in_use_without_room_for_a_snapshot_is_backed_up_with_an_error() {
     skep(host, "volume backup data").ok();
     skep(host, "run -d -v data:/data busybox sleep 1000").ok();
     let refused = skep(host, "volume backup data").refused();
-    let why = "has no snapshot: the host's disk has no space for a copy";
+    let why = "has no snapshot: no space left on device";
     assert!(refused.contains(why), "{refused}");
     assert_eq!(backups(host, "data", "").len(), 2);
 }

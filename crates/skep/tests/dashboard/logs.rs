@@ -11,6 +11,7 @@ const LINES: usize = 2000;
 pub fn search_and_scroll(browser: &Browser, site: &Site) {
     let manager = &site.cluster.hosts[0];
     open_long_log(browser, site);
+    the_page_shows_the_text_that_the_nodes_search(browser);
 
     let count = || lines(browser).len();
     assert!((1..100).contains(&count()), "{} lines are drawn", count());
@@ -41,6 +42,14 @@ pub fn search_and_scroll(browser: &Browser, site: &Site) {
     browser.run(CHOOSE, &["input[type=datetime-local]", "", "change"]);
     search(browser);
     manager.docker(&["service", "rm", "chatty"]).ok();
+}
+
+fn the_page_shows_the_text_that_the_nodes_search(browser: &Browser) {
+    let cases = include_str!("../../../base/lines/src/cases.json");
+    let script = "const cases = JSON.parse(arguments[0]);
+        const module = new URL('log-lines.js', document.querySelector('script[type=module]').src);
+        return import(module).then(({ visibleText }) => cases.filter(([line, shown]) => visibleText(line) !== shown));";
+    assert_eq!(browser.run(script, &[cases]), serde_json::json!([]));
 }
 
 /// Finds one old line of each task.

@@ -8,7 +8,7 @@ use skep_testkit::{Host, eventually, images};
 
 use crate::hardship::{IMAGE, ask, hosts, import, run, state};
 
-const NO_ROOM: &str = "No space left on device";
+const NO_ROOM: &str = "no space left on device";
 
 #[test]
 fn a_full_disk_refuses_clearly_and_is_recovered_from() {
@@ -84,19 +84,21 @@ fn what_needs_room_is_refused_and_what_runs_goes_on(host: &Host, big: &[u8]) {
         host.api("POST", "/containers/create?name=late", Some(&body))
             .unwrap(),
     );
-    assert!(text.contains(NO_ROOM), "{text}");
+    assert!(text.to_lowercase().contains(NO_ROOM), "{text}");
     let body = json!({"Name": "late"});
     let text = refusal(host.api("POST", "/volumes/create", Some(&body)).unwrap());
-    assert!(text.contains(NO_ROOM), "{text}");
+    assert!(text.to_lowercase().contains(NO_ROOM), "{text}");
     let text = refusal(host.api("POST", "/networks/create", Some(&body)).unwrap());
-    assert!(text.contains(NO_ROOM), "{text}");
+    assert!(text.to_lowercase().contains(NO_ROOM), "{text}");
     let said = host.docker_with_input(&["import", "-", "big:1"], big);
     assert!(
-        format!("{}{}", said.stdout, said.stderr).contains(NO_ROOM),
+        format!("{}{}", said.stdout, said.stderr)
+            .to_lowercase()
+            .contains(NO_ROOM),
         "{said:?}"
     );
     let said = host.docker_with_input(&["cp", "-", "idle:/tmp"], big);
-    assert!(said.stderr.contains(NO_ROOM), "{said:?}");
+    assert!(said.stderr.to_lowercase().contains(NO_ROOM), "{said:?}");
     // What is refused before anything of it is read.
     let answer = host.upload("/images/create?fromSrc=-&repo=BIG", big);
     assert_eq!(answer.unwrap().status, 400);
@@ -112,7 +114,7 @@ fn what_needs_room_is_refused_and_what_runs_goes_on(host: &Host, big: &[u8]) {
     // To stop is possible, to start is refused and leaves nothing running.
     ask(host, "POST", "/containers/idle/stop?t=0", None, 204);
     let text = refusal_of_start(host);
-    assert!(text.contains(NO_ROOM), "{text}");
+    assert!(text.to_lowercase().contains(NO_ROOM), "{text}");
     assert_eq!(state(host, "idle")["Running"], false);
     // Half of what was refused is not there.
     ask(host, "GET", "/containers/late/json", None, 404);

@@ -15,6 +15,7 @@ mod open_files;
 mod random;
 mod reload;
 mod removal;
+mod reserve;
 mod silence;
 mod storm;
 mod tls;

@@ -6,6 +6,7 @@ mod canary;
 mod doctor;
 mod dump;
 mod kept_logs;
+mod log_lines;
 mod logs;
 mod metrics;
 mod problems;

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use http::Method;
-use skep_client::CliError;
+use skep_client::{CliError, StreamKind};
+use skep_lines::{Joiner, visible_lines};
 use skep_objects::swarmkit::Task;
 use skep_store::View;
 
@@ -14,6 +15,8 @@ const LOG_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_LINES: usize = 20;
 /// They are stored with each run or release in a history.
 const MAX_LOG_BYTES: usize = 4 << 10;
+/// Far more than [`MAX_LINES`] entries have.
+const MAX_READ_BYTES: usize = 4 << 20;
 
 /// The end of a task's output, or why it cannot be read. It returns within seconds.
 pub async fn last_lines(program: &dyn Program, task: &str) -> String {
@@ -23,19 +26,30 @@ pub async fn last_lines(program: &dyn Program, task: &str) -> String {
 }
 
 async fn read_log(program: &dyn Program, task: &str) -> Result<String, CliError> {
+    let client = program.client()?;
+    // The output of a task with a terminal has no frames.
+    let inspected = client.get(&format!("/tasks/{task}")).await?;
+    let is_tty = inspected["Spec"]["ContainerSpec"]["TTY"] == true;
     let path = format!("/tasks/{task}/logs?stdout=1&stderr=1&tail={MAX_LINES}");
-    let bytes = program
-        .client()?
-        .stream(Method::GET, &path, &[], None)
-        .await?;
-    let (mut frames, mut end) = (skep_client::frames(bytes, false), Vec::new());
+    let bytes = client.stream(Method::GET, &path, &[], None).await?;
+    let mut frames = skep_client::frames(bytes, is_tty);
+    let mut joiner = Joiner::default();
+    let mut output = Vec::new();
     while let Some(frame) = frames.next().await {
-        end.extend(frame?.bytes);
-        end.drain(..end.len().saturating_sub(MAX_LOG_BYTES));
+        let frame = frame?;
+        let is_stderr = frame.kind == StreamKind::Stderr;
+        if let Some(((), line)) = joiner.push(is_stderr, (), &frame.bytes) {
+            output.extend(line);
+        }
+        if output.len() > MAX_READ_BYTES {
+            return Err(CliError::new("its node sends more than was asked for"));
+        }
     }
+    output.extend(joiner.finish().into_iter().flat_map(|((), line)| line));
     // The text ends up in messages, which must not control a terminal.
-    Ok(String::from_utf8_lossy(&end)
-        .replace(|it: char| it.is_control() && !matches!(it, '\n' | '\t'), ""))
+    let mut text = visible_lines(&output);
+    let start = text.ceil_char_boundary(text.len().saturating_sub(MAX_LOG_BYTES));
+    Ok(text.split_off(start))
 }
 
 /// The store does not have the value of a secret from a driver.

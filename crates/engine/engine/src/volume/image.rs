@@ -8,8 +8,7 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{FallocateFlags, fallocate, fstat, fstatvfs};
-use rustix::io::Errno;
+use rustix::fs::{FallocateFlags, fallocate, fstat};
 use skep_lease::{DRIVER, VolumeOptions};
 use skep_objects::ErrorKind;
 use skep_objects::api::volume::{Volume, VolumeCreate};
@@ -220,16 +219,13 @@ pub(super) fn reserve(image: &Path, size: u64) -> Result<()> {
     let size = size / image_disk::BLOCK * image_disk::BLOCK;
     let file = File::options().write(true).open(image);
     let file = file.map_err(EngineError::io("open", image))?;
-    let allocate = || {
+    let allocate = || -> std::io::Result<()> {
         let used = u64::try_from(fstat(&file)?.st_blocks).unwrap_or(0) * 512;
-        let disk = fstatvfs(&file)?;
         // An allocation that fails keeps what it has got, and leaves the host's disk full.
-        if size.saturating_sub(used) > disk.f_bfree.saturating_mul(disk.f_frsize) {
-            return Err(Errno::NOSPC);
-        }
-        fallocate(&file, FallocateFlags::empty(), 0, size)
+        skep_files::reserve::check(&file, size.saturating_sub(used))?;
+        Ok(fallocate(&file, FallocateFlags::empty(), 0, size)?)
     };
-    allocate().map_err(|error| EngineError::io("reserve room for", image)(error.into()))
+    allocate().map_err(EngineError::io("reserve room for", image))
 }
 
 fn size_of_disk(dir: &Path) -> Result<u64> {

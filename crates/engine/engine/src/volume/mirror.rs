@@ -194,6 +194,7 @@ impl Pass<'_> {
                 }
                 target.read_exact_at(&mut old[..count], at)?;
                 if new[..count] != old[..count] {
+                    skep_files::reserve::check(target, count as u64)?;
                     target.write_all_at(&new[..count], at)?;
                 }
                 at += count as u64;

@@ -85,6 +85,7 @@ fn copy_content(mut source: &File, mut target: &File) -> io::Result<()> {
             Err(Errno::NXIO) => break,
             end => end?,
         };
+        skep_files::reserve::check(target, at - start)?;
         source.seek(io::SeekFrom::Start(start))?;
         target.seek(io::SeekFrom::Start(start))?;
         io::copy(&mut source.take(at - start), &mut target)?;

@@ -232,6 +232,9 @@ pub struct LogFile {
     pub max_files: u32,
     #[serde(default)]
     pub compress: bool,
+    /// An entry that is not UTF-8 also gets its bytes, as Docker's `local` driver keeps them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_bytes: bool,
     /// Added to every entry as `attrs` (`--log-opt labels=…,env=…,tag=…`).
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub attrs: BTreeMap<String, String>,

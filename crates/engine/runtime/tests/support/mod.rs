@@ -47,6 +47,7 @@ impl Bundle {
             max_size_bytes: None,
             max_files: 1,
             compress: false,
+            keeps_bytes: false,
             attrs: Default::default(),
         };
         let spec = ShimSpec {

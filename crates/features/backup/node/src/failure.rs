@@ -45,8 +45,8 @@ pub enum BackupFailure {
     /// What a backup has is not what it should have, or the database does not start with it.
     #[error("{0}")]
     Unusable(String),
-    #[error("it needs {needed_mb} MB of free disk space, and {free_mb} MB are left")]
-    NoSpace { needed_mb: u64, free_mb: u64 },
+    #[error("{why}")]
+    NoSpace { why: String },
     #[error("{0}")]
     TestFailed(String),
     #[error("the images of the swarm: {0}")]

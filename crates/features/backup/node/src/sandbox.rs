@@ -137,12 +137,12 @@ impl<'a> Sandbox<'a> {
         let mut text =
             format!("the database, started without a network on the restored data, {what}");
         if let Ok(mut logs) = self.engine.logs(&self.container.id, &options).await {
-            while let Some(Ok(line)) = logs.records.next().await {
-                text = format!(
-                    "{text}\n{}",
-                    String::from_utf8_lossy(&line.bytes).trim_end()
-                );
+            let mut output = Vec::new();
+            while let Some(Ok(entry)) = logs.records.next().await {
+                output.extend(entry.bytes);
             }
+            text = format!("{text}\n{}", skep_lines::visible_lines(&output));
+            text.truncate(text.trim_end().len());
         }
         BackupFailure::Unusable(text)
     }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use skep_engine::volume::RESTORED;
 use skep_engine::{Engine, RemoveOptions};
+use skep_files::reserve::Space;
 use skep_objects::INCOMING_LABEL;
 use skep_objects::api::volume::VolumeCreate;
 use skep_objects::ids::new_id;
@@ -13,8 +14,6 @@ use super::policy::Labels;
 use super::{BackupFailure, Backups, Result, blocking};
 
 const PREFIX: &str = "restoring-";
-/// What a test leaves free for the node's tasks.
-const RESERVE_BYTES: u64 = 512 << 20;
 /// No event reports that a disk is filling up.
 const SPACE_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -97,15 +96,10 @@ pub(super) async fn remove_container(engine: &Engine, name: &str) {
 
 /// Fails unless the disk has room for `bytes` and the reserve.
 pub(super) fn check_space(path: &Path, bytes: u64) -> Result<()> {
-    let disk = rustix::fs::statvfs(path).map_err(BackupFailure::files("find space for"))?;
-    let free = disk.f_bavail.saturating_mul(disk.f_frsize);
-    let needed = bytes.saturating_add(RESERVE_BYTES);
-    if free >= needed {
-        return Ok(());
-    }
-    Err(BackupFailure::NoSpace {
-        needed_mb: needed / 1_000_000,
-        free_mb: free / 1_000_000,
+    let space = Space::of(path).map_err(BackupFailure::files("find space for"))?;
+    let checked = space.check(bytes);
+    checked.map_err(|refusal| BackupFailure::NoSpace {
+        why: refusal.to_string(),
     })
 }
 

@@ -23,8 +23,6 @@ use tokio_util::sync::CancellationToken;
 const FOLDER: &str = "backup-snapshots";
 const IMAGE: &str = "image";
 const DATA: &str = "data";
-/// The space on the host's disk that snapshots leave to the running volumes.
-const SPARE_BYTES: u64 = 256 << 20;
 /// Longer than a synchronous volume waits for a lost replica, unless it is strict.
 pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -213,11 +211,7 @@ struct Destination<'a> {
 
 impl Destination<'_> {
     fn check_space(&self, bytes: u64) -> io::Result<()> {
-        let disk = rustix::fs::fstatvfs(&self.file)?;
-        match disk.f_bavail.saturating_mul(disk.f_frsize) >= bytes.saturating_add(SPARE_BYTES) {
-            true => Ok(()),
-            false => Err(io::Error::other("the host's disk has no space for a copy")),
-        }
+        skep_files::reserve::check(&self.file, bytes)
     }
 }
 
@@ -226,7 +220,7 @@ impl Sink for &Destination<'_> {
         if self.stop.is_cancelled() {
             return Err(io::Error::other("the backup was cancelled"));
         }
-        self.check_space(0)?;
+        self.check_space(data.len() as u64)?;
         if stream::is_zero(data) {
             let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
             return Ok(rustix::fs::fallocate(

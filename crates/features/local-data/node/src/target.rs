@@ -7,6 +7,7 @@ use std::time::Duration;
 use skep_async::spawn_blocking;
 use skep_engine::VolumeContent;
 use skep_engine::volume::DRIVER;
+use skep_files::reserve::Space;
 use skep_objects::INCOMING_LABEL;
 use skep_objects::api::volume::VolumeCreate;
 use skep_objects::ids::new_id;
@@ -23,8 +24,6 @@ use crate::protocol::{Answer, Failure, Offer, STEP_TIMEOUT, Step};
 
 /// How much later than the source this node may hear of a move.
 const ASSIGNMENT_TIMEOUT: Duration = Duration::from_secs(15);
-/// What a move leaves free for the node's other tasks.
-const RESERVE_BYTES: u64 = 256 << 20;
 const PREFIX: &str = "incoming-";
 
 /// An incomplete copy. Dropping it removes that, and blocks.
@@ -211,18 +210,11 @@ impl<'a> Incoming<'a> {
                 .is_none_or(|it| !it.contains_key("size"))
         });
         let needed = unreserved
-            .map(|it| it.1)
-            .fold(RESERVE_BYTES, u64::saturating_add);
-        let disk = rustix::fs::statvfs(content.path().parent().unwrap_or(content.path()))?;
-        let free = disk.f_bavail.saturating_mul(disk.f_frsize);
-        if free < needed {
-            return Err(format!(
-                "not enough disk space on the target: {} MB are free, {} MB are needed",
-                free / 1_000_000,
-                needed / 1_000_000
-            )
-            .into());
-        }
+            .map(|(_, bytes)| *bytes)
+            .fold(0, u64::saturating_add);
+        let space = Space::of(content.path().parent().unwrap_or(content.path()))?;
+        let checked = space.check(needed);
+        checked.map_err(|refusal| format!("the target has {refusal}"))?;
         copy.open = Some((Receiver::new(content.path())?, content));
         Ok(copy)
     }

@@ -1,25 +1,31 @@
 //! A node's kept logs: collects the files that the engine hands over, and applies the retention.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use parking_lot::Mutex;
 use rustix::fs::inotify;
 use skep_engine::log_handover::{LogOwner, create_incoming_dir, incoming_dir, kept_dir};
+use skep_files::reserve::{NO_SPACE, Space};
 use skep_files::{Durability, FileError, ignore_not_found};
 use skep_objects::kept_logs::{LogPolicy, ServiceLogPolicy};
 use skep_supervisor::{ServiceError, StatusHandle};
 use tokio::net::unix::pipe;
 
-use crate::retention::{Disk, Index};
+use crate::clock::Clock;
+use crate::retention::{Cause, FLOOR_BYTES, Index};
 use crate::segment::{Blocks, Segment};
 
 /// No event tells that a segment has become too old, or that the disk fills.
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(30);
 const POLICY_FILE: &str = "policy.json";
+const CLOCK_FILE: &str = "clock.json";
+/// For so long `swarm doctor` tells of a deletion for space. The daemon's log has it afterwards.
+const LOSS_REPORT_TIME: Duration = Duration::from_secs(3600);
 
 /// Its methods block, except for [`Self::run`].
 #[derive(Debug)]
@@ -34,6 +40,20 @@ struct State {
     index: Index,
     /// `None` if the stored one cannot be read. Then nothing expires by age until the leader has sent it again.
     policy: Option<LogPolicy>,
+    clock: Clock,
+    /// When lines were last deleted for space.
+    last_loss: Option<Instant>,
+}
+
+impl State {
+    fn note_loss(&mut self, service: &str, bytes: u64) {
+        tracing::warn!(
+            service.id = service,
+            bytes,
+            "oldest kept logs of a service deleted: no space left on device"
+        );
+        self.last_loss = Some(Instant::now());
+    }
 }
 
 impl Archive {
@@ -54,9 +74,21 @@ impl Archive {
             .map_err(FileError::on("create", &incoming_dir(&self.data_root)))?;
         // A host may have run out of inotify instances. The interval still collects.
         let arrivals = watch(&incoming_dir(&self.data_root)).ok();
+        let mut loss = None;
         loop {
             let archive = self.clone();
-            skep_async::spawn_blocking(move || archive.collect(|_| true)).await??;
+            let collect = move || {
+                archive.collect(|_| true)?;
+                archive.with_state(|state| Ok(state.last_loss))
+            };
+            let last_loss = skep_async::spawn_blocking(collect).await??;
+            if last_loss.is_none_or(|time| time.elapsed() > LOSS_REPORT_TIME) {
+                drop(loss.take());
+            } else if loss.is_none() {
+                loss = Some(status.degrade(format!(
+                    "the oldest kept logs were deleted within the last hour: {NO_SPACE}"
+                )));
+            }
             status.succeeded();
             let arrived = async {
                 let arrivals = arrivals.as_ref()?;
@@ -87,10 +119,17 @@ impl Archive {
     /// # Errors
     /// The disk fails.
     pub fn set_policy(&self, mut policy: LogPolicy) -> Result<(), FileError> {
+        let kept = self.services()?;
         self.change_policy(|current| {
             // The leader may have answered before a purge that this node has already done.
             for (service, own) in &mut policy.services {
                 own.purged_until = own.purged_until.max(current.of(service).purged_until);
+            }
+            // The leader does not know a service that was created after the backup that it was restored from.
+            for service in kept {
+                if let Some(own) = current.services.get(&service) {
+                    policy.services.entry(service).or_insert(*own);
+                }
             }
             *current = policy;
         })
@@ -175,7 +214,19 @@ impl Archive {
         };
         let policy = state.policy.clone().unwrap_or_default().of(&owner.service);
         let dir = self.dir_of(&owner.service);
+        let store = |state: &mut State, lines: &[u8]| -> Result<bool, FileError> {
+            match Segment::write(&dir, owner, lines, policy.purged_until) {
+                Ok(Some(segment)) => state.index.add(&owner.service, segment),
+                Ok(None) => {}
+                Err(error) if error.kind() == io::ErrorKind::StorageFull => return Ok(false),
+                Err(error) => return Err(FileError::on("write to", &dir)(error)),
+            }
+            Ok(true)
+        };
         let mut lines = Vec::new();
+        // The newest lines that the disk had no space for, and the size of those before them.
+        let mut unstored = Vec::new();
+        let mut lost_bytes = 0;
         let mut has_more = !policy.keep.is_zero();
         while has_more {
             let read = blocks.read_segment(&mut lines);
@@ -183,43 +234,50 @@ impl Archive {
                 tracing::warn!(task.id = %owner.task, %error, "log of a task is damaged, and is kept only in part");
             }
             has_more = read.is_ok() && !lines.is_empty();
-            match Segment::write(&dir, owner, &lines, policy.purged_until) {
-                Ok(Some(segment)) => state.index.add(&owner.service, segment),
-                Ok(None) => {}
-                // Logs are the first to go.
-                Err(error) if error.kind() == io::ErrorKind::StorageFull => has_more = false,
-                Err(error) => return Err(FileError::on("write to", &dir)(error)),
+            if !store(state, &lines)? {
+                lost_bytes += unstored.len();
+                unstored = std::mem::take(&mut lines);
             }
+        }
+        if !unstored.is_empty() && fs::metadata(path).is_ok_and(|file| file.len() <= FLOOR_BYTES) {
+            // It frees next to nothing, so it waits until there is space.
+            return Ok(());
         }
         ignore_not_found(fs::remove_file(path)).map_err(FileError::on("remove", path))?;
         // Its space counts as free only when it is closed.
         drop(blocks);
+        if !store(state, &unstored)? {
+            lost_bytes += unstored.len();
+        }
+        if lost_bytes > 0 {
+            state.note_loss(&owner.service, lost_bytes as u64);
+        }
         self.expire(state)
     }
 
     fn expire(&self, state: &mut State) -> Result<(), FileError> {
-        let disk = rustix::fs::statvfs(&self.data_root)
-            .map_err(FileError::on("measure", &self.data_root))?;
-        let used_blocks = disk.f_blocks.saturating_sub(disk.f_bfree);
-        let disk = Disk {
-            bytes: (used_blocks + disk.f_bavail) * disk.f_frsize,
-            free_bytes: disk.f_bavail * disk.f_frsize,
-        };
+        let disk = Space::of(&self.data_root).map_err(FileError::on("measure", &self.data_root))?;
         let unknown = LogPolicy {
             keep: Duration::MAX,
             ..LogPolicy::default()
         };
         let policy = state.policy.as_ref().unwrap_or(&unknown);
         let mut result = Ok(());
-        for (service, segment) in state.index.expire(policy, disk, SystemTime::now()) {
+        let mut lost_bytes = BTreeMap::<String, u64>::new();
+        for (service, segment, cause) in state.index.expire(policy, disk, state.clock.read()) {
             let path = self.dir_of(&service).join(segment.file_name());
             if let Err(error) = ignore_not_found(fs::remove_file(&path)) {
                 state.index.add(&service, segment);
                 result = Err(FileError::on("remove", &path)(error));
+            } else if cause == Cause::Space {
+                *lost_bytes.entry(service).or_default() += segment.bytes;
             } else if state.index.segments(&service).next().is_none() {
                 // It fails until the last file is gone.
                 let _ = fs::remove_dir(self.dir_of(&service));
             }
+        }
+        for (service, bytes) in lost_bytes {
+            state.note_loss(&service, bytes);
         }
         result
     }
@@ -258,7 +316,12 @@ impl Archive {
                 .ok()
                 .and_then(|json| serde_json::from_slice(&json).ok()),
         };
-        Ok(State { index, policy })
+        Ok(State {
+            clock: Clock::load(root.join(CLOCK_FILE), index.newest_line()),
+            index,
+            policy,
+            last_loss: None,
+        })
     }
 
     fn dir_of(&self, service: &str) -> PathBuf {

@@ -8,9 +8,10 @@ use std::time::SystemTime;
 use futures::StreamExt as _;
 use skep_engine::log_handover::LogOwner;
 use skep_engine::{BoxStream, LogOptions, LogRecord, StreamKind, parse_log_line};
+use skep_lines::Joiner;
 use tokio::runtime::Handle;
 
-use crate::pattern::Pattern;
+use crate::pattern::{Pattern, is_plain};
 use crate::segment::{Blocks, last_time};
 
 const BLOCK_BYTES: u64 = 256 << 10;
@@ -35,6 +36,8 @@ pub(crate) struct Cursor {
     until: Option<SystemTime>,
     /// So many wanted lines are left out at the beginning.
     pub skip: usize,
+    /// By whether they are errors. A line has the time of its last part, so lines stay in the order of their times.
+    unfinished: Joiner<bool, LogRecord>,
     pub lines: VecDeque<LogRecord>,
 }
 
@@ -58,6 +61,7 @@ impl Cursor {
             position: first,
             until,
             skip: 0,
+            unfinished: Joiner::default(),
             lines: VecDeque::new(),
         }
     }
@@ -93,7 +97,7 @@ impl Cursor {
                     .block_on(log.by_ref().take(LINES_PER_BLOCK).collect::<Vec<_>>());
                 let has_ended = records.len() < LINES_PER_BLOCK;
                 for record in records {
-                    self.consider(filter, record.map_err(io::Error::other)?);
+                    self.add_entry(filter, record.map_err(io::Error::other)?);
                 }
                 if has_ended {
                     Source::Ended
@@ -105,35 +109,52 @@ impl Cursor {
         };
         if self.until.is_some_and(|until| self.position > until) {
             self.source = Source::Ended;
+        } else if matches!(self.source, Source::Ended) {
+            for (last, text) in self.unfinished.finish() {
+                self.add_line(filter, last, text);
+            }
         }
         Ok(())
     }
 
     fn scan(&mut self, filter: &Filter, block: &[u8]) {
         let last = last_time(block);
-        let mut rest = if last < filter.options.since {
+        // Only then can lines be skipped without decoding them.
+        let is_plain = self.unfinished.is_empty() && is_plain(block);
+        let prefilter = filter.pattern.as_ref().filter(|_| is_plain);
+        let mut rest = if is_plain && last < filter.options.since {
             &[]
         } else {
             block
         };
         while !rest.is_empty()
-            && let Some(start) = filter
-                .pattern
-                .as_ref()
-                .map_or(Some(0), |pattern| pattern.first_candidate(rest))
+            && let Some(start) = prefilter.map_or(Some(0), |pattern| pattern.first_candidate(rest))
         {
             rest = &rest[start..];
             let end = memchr::memchr(b'\n', rest).map_or(rest.len(), |end| end + 1);
             if let Some(record) = parse_log_line(&rest[..end]) {
-                self.consider(filter, record);
+                self.add_entry(filter, record);
             }
             rest = &rest[end..];
         }
         self.position = last.unwrap_or(self.position);
     }
 
-    fn consider(&mut self, filter: &Filter, record: LogRecord) {
-        self.position = record.time;
+    fn add_entry(&mut self, filter: &Filter, mut entry: LogRecord) {
+        self.position = entry.time;
+        let is_stderr = entry.stream == StreamKind::Stderr;
+        let part = std::mem::take(&mut entry.bytes);
+        if let Some((last, text)) = self.unfinished.push(is_stderr, entry, &part) {
+            self.add_line(filter, last, text);
+        }
+    }
+
+    /// `last` is the entry with the line's last part.
+    fn add_line(&mut self, filter: &Filter, last: LogRecord, text: Vec<u8>) {
+        let record = LogRecord {
+            bytes: text.into(),
+            ..last
+        };
         let is_of_stream = match record.stream {
             StreamKind::Stderr => filter.options.stderr,
             StreamKind::Stdout | StreamKind::Stdin => filter.options.stdout,

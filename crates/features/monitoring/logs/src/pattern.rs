@@ -1,10 +1,20 @@
 //! The regular expression of `--grep`, and the search for it in blocks of JSON lines.
 
+use std::sync::LazyLock;
+
 use regex::bytes::{Regex, RegexBuilder};
 use regex_syntax::hir::literal::{ExtractKind, Extractor};
 
 /// Viewers may search, so a pattern must not take much memory.
 const MAX_COMPILED_BYTES: usize = 1 << 20;
+
+/// What stands at the end of the text of an entry that ends a line.
+const END_OF_LINE: &[u8] = br#"\n","stream""#;
+
+/// In JSON lines, the control characters that may stand between two characters of a line's visible text.
+static CONTROLS: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r"\\u00[01]|\\[bf]|[\x7f-\x9f]").expect("it is a regular expression")
+});
 
 #[derive(Debug, Clone)]
 pub struct Pattern {
@@ -35,15 +45,13 @@ impl Pattern {
         self.regex.as_str()
     }
 
-    /// `text` is a line of output, with or without its line ending.
+    /// Whether the visible text of a whole line of output matches.
     #[must_use]
-    pub fn matches(&self, text: &[u8]) -> bool {
-        let text = text.strip_suffix(b"\n").unwrap_or(text);
-        self.regex
-            .is_match(text.strip_suffix(b"\r").unwrap_or(text))
+    pub fn matches(&self, line: &[u8]) -> bool {
+        self.regex.is_match(skep_lines::visible(line).as_bytes())
     }
 
-    /// The offset of the first JSON line in `block` that may match.
+    /// The offset of the first JSON line in `block` that may match. The block must be [`is_plain`].
     pub(crate) fn first_candidate(&self, block: &[u8]) -> Option<usize> {
         let Some(prefilter) = &self.prefilter else {
             return Some(0);
@@ -51,6 +59,16 @@ impl Pattern {
         let found = prefilter.find(block)?.start();
         Some(memchr::memrchr(b'\n', &block[..found]).map_or(0, |end| end + 1))
     }
+}
+
+/// Whether each JSON line in `block` is a whole line of output, which has its visible text in one piece.
+pub(crate) fn is_plain(block: &[u8]) -> bool {
+    // After a backslash, it may be a backslash and an n.
+    let ends = memchr::memmem::find_iter(block, END_OF_LINE);
+    let whole_lines = ends
+        .filter(|start| !block[..*start].ends_with(b"\\"))
+        .count();
+    whole_lines == memchr::memchr_iter(b'\n', block).count() && !CONTROLS.is_match(block)
 }
 
 /// Texts of which every match has one, without the characters that JSON may escape.

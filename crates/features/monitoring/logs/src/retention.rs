@@ -3,18 +3,22 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::SystemTime;
 
+use skep_files::reserve::Space;
 use skep_objects::kept_logs::{DiskLimit, LogPolicy};
 
+use crate::gaps::Gaps;
 use crate::segment::Segment;
 
-/// Kept logs give way until this much of the disk is free.
-const MIN_FREE_PERCENT: u64 = 10;
+/// Each service keeps so much of its newest logs however full the disk is. They are wanted most in just that incident.
+pub(crate) const FLOOR_BYTES: u64 = 1 << 20;
 
-/// The file system of the data root, as `df` counts it.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Disk {
-    pub bytes: u64,
-    pub free_bytes: u64,
+/// Why a segment is no longer kept.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Cause {
+    /// Its age, a purge, or the limit of the size.
+    Policy,
+    /// Less than the disk's reserve is free.
+    Space,
 }
 
 /// The segments by the ids of their services.
@@ -48,18 +52,24 @@ impl Index {
             .flat_map(|logs| &logs.segments)
     }
 
-    /// Takes out what is too old or purged, and then the oldest segments of the largest service until the rest fits.
+    pub fn newest_line(&self) -> Option<SystemTime> {
+        let segments = self.0.values().flat_map(|logs| &logs.segments);
+        segments.map(|segment| segment.last).max()
+    }
+
+    /// Takes out what is too old or purged, and then the oldest segments of the largest service until the rest fits the
+    /// limit, and leaves the disk its reserve.
     pub fn expire(
         &mut self,
         policy: &LogPolicy,
-        disk: Disk,
-        now: SystemTime,
-    ) -> Vec<(String, Segment)> {
+        disk: Space,
+        clock: &Gaps,
+    ) -> Vec<(String, Segment, Cause)> {
         let mut expired = Vec::new();
         let before: u64 = self.0.values().map(|logs| logs.bytes).sum();
         for (service, logs) in &mut self.0 {
             let own = policy.of(service);
-            let oldest = now.checked_sub(own.keep);
+            let oldest = clock.time_at_age(own.keep);
             let is_expired = |segment: &Segment| {
                 own.keep.is_zero()
                     || Some(segment.last) < oldest
@@ -75,25 +85,41 @@ impl Index {
             {
                 logs.segments.remove(&segment);
                 logs.bytes -= segment.bytes;
-                expired.push((service.clone(), segment));
+                expired.push((service.clone(), segment, Cause::Policy));
             }
         }
         let allowed = match policy.max_disk {
-            DiskLimit::Percent(percent) => disk.bytes / 100 * u64::from(percent),
+            DiskLimit::Percent(percent) => disk.total_bytes / 100 * u64::from(percent),
             DiskLimit::Bytes(bytes) => bytes,
         };
-        let room = (before + disk.free_bytes).saturating_sub(disk.bytes / 100 * MIN_FREE_PERCENT);
-        let mut total: u64 = self.0.values().map(|logs| logs.bytes).sum();
-        while total > allowed.min(room)
-            && let Some((service, logs)) = self.0.iter_mut().max_by_key(|(_, logs)| logs.bytes)
-            && let Some(segment) = logs.segments.pop_first()
-        {
-            logs.bytes -= segment.bytes;
-            total -= segment.bytes;
-            expired.push((service.clone(), segment));
+        let room = (before + disk.free_bytes).saturating_sub(disk.reserve_bytes());
+        for (limit, floor, cause) in [
+            (allowed, 0, Cause::Policy),
+            (room, FLOOR_BYTES, Cause::Space),
+        ] {
+            let mut total: u64 = self.0.values().map(|logs| logs.bytes).sum();
+            while total > limit
+                && let Some((service, segment)) = self.take_from_largest(floor)
+            {
+                total -= segment.bytes;
+                expired.push((service, segment, cause));
+            }
         }
         self.0.retain(|_, logs| !logs.segments.is_empty());
         expired
+    }
+
+    /// Takes out the oldest segment of the largest service that still has `floor` bytes without it.
+    fn take_from_largest(&mut self, floor: u64) -> Option<(String, Segment)> {
+        let can_give = |logs: &ServiceLogs| {
+            let oldest = logs.segments.first();
+            oldest.is_some_and(|oldest| logs.bytes - oldest.bytes >= floor)
+        };
+        let givers = self.0.iter_mut().filter(|(_, logs)| can_give(logs));
+        let (service, logs) = givers.max_by_key(|(_, logs)| logs.bytes)?;
+        let segment = logs.segments.pop_first()?;
+        logs.bytes -= segment.bytes;
+        Some((service.clone(), segment))
     }
 }
 
@@ -105,20 +131,21 @@ mod tests {
 
     use super::*;
 
-    const ROOMY: Disk = Disk {
-        bytes: 2000,
-        free_bytes: 1000,
+    const SEGMENT_BYTES: u64 = FLOOR_BYTES / 2;
+    const ROOMY: Space = Space {
+        total_bytes: 201 * SEGMENT_BYTES,
+        free_bytes: 100 * SEGMENT_BYTES,
     };
 
     fn day(number: u64) -> SystemTime {
         UNIX_EPOCH + Duration::from_secs(number * 24 * 3600)
     }
 
-    /// Each segment has the lines of one day, and 10 bytes. Returns the days that stay on day 100.
+    /// Each segment has the lines of one day. Returns the days that stay on day 100.
     fn kept(
         services: &[(&str, std::ops::Range<u64>)],
         policy: &LogPolicy,
-        disk: Disk,
+        disk: Space,
     ) -> Vec<Vec<u64>> {
         let mut index = Index::default();
         for (service, days) in services {
@@ -131,12 +158,12 @@ mod tests {
                         last: day(number + 1),
                         task,
                         slot: 1,
-                        bytes: 10,
+                        bytes: SEGMENT_BYTES,
                     },
                 );
             }
         }
-        index.expire(policy, disk, day(100));
+        index.expire(policy, disk, &Gaps::new(day(100)));
         let days = |service| {
             index
                 .segments(service)
@@ -165,17 +192,18 @@ mod tests {
     }
 
     #[test]
-    fn they_give_way_until_a_tenth_of_the_disk_is_free() {
-        for (free_bytes, expected) in [(200, 5), (180, 3), (100, 0)] {
+    fn they_give_way_to_the_reserve_but_each_service_keeps_its_floor() {
+        let reserve = ROOMY.reserve_bytes();
+        for (free_bytes, first_day) in [(reserve, 95), (reserve - 1, 96), (0, 98)] {
             let days = kept(
-                &[("web", 95..100)],
+                &[("quiet", 90..91), ("web", 95..100)],
                 &LogPolicy::default(),
-                Disk {
+                Space {
                     free_bytes,
                     ..ROOMY
                 },
             );
-            assert_eq!(days[0].len(), expected, "{free_bytes}");
+            assert_eq!(days, [vec![90], Vec::from_iter(first_day..100)]);
         }
     }
 

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant, SystemTime};
 use futures::{Stream, StreamExt as _, stream};
 use skep_engine::log_handover::LogOwner;
 use skep_engine::{Engine, Filters, ListOptions, LogOptions, LogRecord, StreamKind};
+use skep_lines::{MAX_ENTRY_BYTES, MAX_LINE_BYTES};
 use skep_objects::kept_logs::{LogEntry, LogLine, LogTime};
 use skep_objects::labels::{SERVICE_ID, TASK_ID};
 use skep_supervisor::ServiceError;
@@ -21,6 +22,10 @@ const TIME_LIMIT: Duration = Duration::from_secs(60);
 /// How long it reads before it gives its thread back, and notices that the client is gone.
 const TURN: Duration = Duration::from_millis(100);
 const MAX_LINES_PER_TURN: usize = 512;
+const MAX_BYTES_PER_TURN: usize = 4 << 20;
+const MAX_ENTRIES_PER_LINE: usize = MAX_LINE_BYTES / MAX_ENTRY_BYTES + 1;
+/// A line has the time of its last part. Its first part may be so much older.
+const LINE_DURATION: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Clone)]
 pub struct Query {
@@ -87,9 +92,13 @@ async fn open_containers(
     query: &Query,
 ) -> Result<(Vec<OpenContainer>, BTreeMap<String, SystemTime>), ServiceError> {
     let is_filtered = query.pattern.is_some() || !(query.options.stdout && query.options.stderr);
+    // The engine selects entries, so it is asked for more. The cursors select whole lines.
+    let tail = query.options.tail.filter(|_| !is_filtered);
+    let since = query.options.since;
     let options = LogOptions {
         follow: false,
-        tail: query.options.tail.filter(|_| !is_filtered),
+        tail: tail.map(|lines| lines.saturating_mul(MAX_ENTRIES_PER_LINE)),
+        since: since.and_then(|since| since.checked_sub(LINE_DURATION)),
         ..query.options.clone()
     };
     let everything = LogOptions {
@@ -280,7 +289,11 @@ impl Search {
     pub fn take_turn(&mut self) -> Vec<LogEntry> {
         let begun = Instant::now();
         let mut entries = Vec::new();
-        while entries.len() < MAX_LINES_PER_TURN && begun.elapsed() < TURN {
+        let mut bytes = 0;
+        while entries.len() < MAX_LINES_PER_TURN
+            && bytes < MAX_BYTES_PER_TURN
+            && begun.elapsed() < TURN
+        {
             let next = self.queue.pop();
             let Some(Reverse((_, index))) = next.filter(|_| !self.time_left.is_zero()) else {
                 entries.push(LogEntry::End {
@@ -291,6 +304,7 @@ impl Search {
             };
             let cursor = &mut self.cursors[index];
             if let Some(record) = cursor.lines.pop_front() {
+                bytes += record.bytes.len();
                 let began = self.began.get(&cursor.owner.task).copied();
                 entries.push(LogEntry::Line(line(&cursor.owner, began, record)));
             } else if let Err(error) = cursor.advance(&self.filter, &mut self.buffer)

@@ -121,7 +121,18 @@ impl Blocks {
     }
 
     pub fn read_segment(&mut self, block: &mut Vec<u8>) -> io::Result<()> {
-        self.read(SEGMENT_BYTES, block)
+        self.read(SEGMENT_BYTES, block)?;
+        // Segments are searched and deleted one by one, so each ends with the last part of a line.
+        let limit = block.len() + 2 * skep_lines::MAX_LINE_BYTES;
+        let mut last = memchr::memrchr(b'\n', block.trim_ascii_end()).map_or(0, |end| end + 1);
+        let is_continued = |entry: &[u8]| {
+            parse_log_line(entry).is_some_and(|record| skep_lines::is_continued(&record.bytes))
+        };
+        while block.len() < limit && is_continued(&block[last..]) {
+            last = block.len();
+            (&mut self.0).take(SEGMENT_BYTES).read_until(b'\n', block)?;
+        }
+        Ok(())
     }
 }
 

@@ -10,7 +10,7 @@ use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
 use skep_engine::LogOptions;
 use skep_engine::log_handover::{create_incoming_dir, incoming_dir, kept_dir};
-use skep_objects::kept_logs::{LogEntry, LogLine, LogTime};
+use skep_objects::kept_logs::{LogEntry, LogLine, LogPolicy, LogTime, ServiceLogPolicy};
 
 use crate::search::Search;
 use crate::{Archive, Pattern, Query};
@@ -262,4 +262,83 @@ fn a_search_that_runs_out_of_time_says_where_to_resume() {
         resume_at: Some(lines[sent].time),
     };
     assert_eq!(run(search), (Vec::new(), end));
+}
+
+fn grep(archive: &Archive, pattern: &str) -> Vec<String> {
+    let query = Query {
+        pattern: Some(Pattern::new(pattern).unwrap()),
+        ..everything()
+    };
+    Vec::from_iter(find(archive, query).into_iter().map(|line| line.text))
+}
+
+#[test]
+fn a_pattern_is_matched_against_the_visible_text() {
+    for text in [
+        "\x1b[31mdisk\x1b[0m full\r\n",
+        "10%\rdisk full\r\r\n",
+        "disk x\x08full\n",
+    ] {
+        let root = tempfile::tempdir().unwrap();
+        let lines = [line(0, SystemTime::now(), text.to_owned(), false)];
+        hand_over(root.path(), "web.task0.1.0", json(&lines).as_bytes());
+        assert_eq!(grep(&Archive::new(root.path()), "^disk full$"), [text]);
+    }
+}
+
+#[test]
+fn long_lines_are_found_whole_also_at_the_ends_of_blocks_and_segments() {
+    let root = tempfile::tempdir().unwrap();
+    let long = format!("error{}r-4711\n", "x".repeat(40_000));
+    // More than one segment.
+    let text = long.repeat(120);
+    let parts = text.split_inclusive('\n').flat_map(|line| {
+        let chunks = line.as_bytes().chunks(skep_lines::MAX_ENTRY_BYTES);
+        chunks.map(|part| String::from_utf8(part.to_vec()).unwrap())
+    });
+    let entries = Vec::from_iter(parts.map(|part| line(0, SystemTime::now(), part, false)));
+    hand_over(root.path(), "web.task0.1.0", json(&entries).as_bytes());
+    let archive = Archive::new(root.path());
+    for pattern in ["error.*r-4711", "r-4711"] {
+        assert!(grep(&archive, pattern) == vec![long.clone(); 120]);
+    }
+}
+
+#[test]
+fn a_start_with_a_clock_that_is_a_year_ahead_deletes_nothing() {
+    let root = tempfile::tempdir().unwrap();
+    let written = SystemTime::now() - Duration::from_secs(365 * 24 * 3600);
+    let lines = [line(0, written, "kept\n".to_owned(), false)];
+    hand_over(root.path(), "web.task0.1.0", json(&lines).as_bytes());
+    let last_reading = serde_json::to_vec(&crate::gaps::Gaps::new(written)).unwrap();
+    fs::write(kept_dir(root.path()).join("clock.json"), last_reading).unwrap();
+    for _start in 0..2 {
+        assert_eq!(find(&Archive::new(root.path()), everything()), lines);
+    }
+}
+
+#[test]
+fn a_service_that_the_leader_does_not_know_keeps_its_own_retention() {
+    let root = tempfile::tempdir().unwrap();
+    let day = Duration::from_secs(24 * 3600);
+    let own = ServiceLogPolicy {
+        keep: day * 90,
+        purged_until: None,
+    };
+    let archive = Archive::new(root.path());
+    let known = LogPolicy {
+        services: [("web".to_owned(), own)].into(),
+        ..LogPolicy::default()
+    };
+    archive.set_policy(known).unwrap();
+    let lines = [line(
+        0,
+        SystemTime::now() - day * 30,
+        "kept\n".to_owned(),
+        false,
+    )];
+    hand_over(root.path(), "web.task0.1.0", json(&lines).as_bytes());
+    assert_eq!(find(&archive, everything()), lines);
+    archive.set_policy(LogPolicy::default()).unwrap();
+    assert_eq!(find(&archive, everything()), lines);
 }

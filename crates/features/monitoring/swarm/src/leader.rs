@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use serde::Serialize;
 use skep_async_trait::async_trait;
 use skep_manager::support::{LeaderPart, labels};
-use skep_manager::{Diagnostics, LeaderService, ReadHooks, Sessions, WriteHooks};
+use skep_manager::{Diagnostics, LeaderService, ReadHooks, Sessions, Term, WriteHooks};
 use skep_objects::problems::{Problem, Subject};
 use skep_objects::swarmkit::{Node, Service};
 use skep_objects::thresholds::{Metric, Threshold};
@@ -17,11 +17,13 @@ use skep_rpc::skep_v1::node_reports_server::{NodeReports, NodeReportsServer};
 use skep_rpc::skep_v1::service_traffic_server::{ServiceTraffic, ServiceTrafficServer};
 use skep_store::records::{Record as _, UnreadableRecord};
 use skep_store::{Store, StoreObject as _, Tx, TxError, View};
+use skep_supervisor::{ServiceError, StatusHandle};
 use tonic::service::RoutesBuilder;
 use tonic::{Request, Response, Status};
 
 use crate::log_policy::{self, LogPurge};
 use crate::messages::{NodeReport, ServiceReading};
+use crate::removed_services::{self, RemovedServices};
 use crate::samples::{Sample, Samples, periods};
 
 /// The period of `GET /traffic`.
@@ -62,6 +64,12 @@ impl LeaderService for MonitoringLeader {
             begun: Instant::now(),
             samples: Mutex::default(),
         })));
+    }
+
+    async fn run(&self, term: &Term, status: &StatusHandle) -> Result<(), ServiceError> {
+        let recording = removed_services::record(&term.store, status);
+        let ended = term.stop.run_until_cancelled(recording).await;
+        ended.unwrap_or(Ok(()))
     }
 
     fn end_term(&self) {
@@ -105,7 +113,9 @@ impl Diagnostics for MonitoringLeader {
     }
 
     fn unreadable_records(&self, view: &View) -> Vec<UnreadableRecord> {
-        LogPurge::unreadable(view)
+        let mut unreadable = LogPurge::unreadable(view);
+        unreadable.extend(RemovedServices::unreadable(view));
+        unreadable
     }
 }
 

@@ -18,6 +18,7 @@ mod logged_tasks;
 mod messages;
 mod node;
 mod node_logs;
+mod removed_services;
 mod samples;
 
 pub use api::MonitoringFeature;

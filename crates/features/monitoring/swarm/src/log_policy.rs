@@ -10,6 +10,8 @@ use skep_objects::{LOGS_KEEP_LABEL, LOGS_MAX_DISK_LABEL};
 use skep_store::View;
 use skep_store::records::{Json, Record};
 
+use crate::removed_services::RemovedServices;
+
 /// The last purge of a service's logs, for the nodes that were not reached then.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct LogPurge(pub SystemTime);
@@ -32,9 +34,12 @@ pub(crate) fn of(view: &View, services: &BTreeSet<String>) -> LogPolicy {
     policy.keep = keep.unwrap_or(policy.keep);
     let max_disk = of_swarm(LOGS_MAX_DISK_LABEL).and_then(|value| DiskLimit::parse(value).ok());
     policy.max_disk = max_disk.unwrap_or(policy.max_disk);
+    let removed = RemovedServices::of(view);
     for id in services {
         let keep = match view.service(id) {
-            None => Duration::ZERO,
+            None if removed.contains(id) => Duration::ZERO,
+            // The node keeps the policy that it has.
+            None => continue,
             Some(service) => {
                 let own = labels(service)
                     .and_then(|labels| parse_keep(labels.get(LOGS_KEEP_LABEL)?).ok());
@@ -49,4 +54,22 @@ pub(crate) fn of(view: &View, services: &BTreeSet<String>) -> LogPolicy {
             .insert(id.clone(), ServiceLogPolicy { keep, purged_until });
     }
     policy
+}
+
+#[cfg(test)]
+mod tests {
+    use skep_store::Store;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn only_a_recorded_removal_deletes_the_logs_of_a_service() {
+        let store = Store::in_memory();
+        let removal = store.update(|tx| RemovedServices::add(tx, vec!["removed".to_owned()]));
+        removal.await.unwrap();
+        let logged = ["removed", "unknown"].map(str::to_owned).into();
+        let policy = of(&store.view(), &logged);
+        assert_eq!(policy.of("removed").keep, Duration::ZERO);
+        assert!(!policy.services.contains_key("unknown"));
+    }
 }

@@ -11,6 +11,7 @@ use futures::{StreamExt as _, stream};
 use skep_api::{ApiError, Daemon, Result};
 use skep_engine::{BoxStream, LogOptions};
 use skep_kept_logs::Query;
+use skep_lines::Joiner;
 use skep_manager::support::is_down;
 use skep_manager::volumes::replicated::host;
 use skep_objects::capabilities::Capability;
@@ -278,27 +279,52 @@ impl Merger {
         let mut batches = subscribe_logs(self.daemon.swarm.clone(), selector, &options)
             .await
             .map_err(failed)?;
+        let mut joiner = Joiner::default();
+        let mut result = Ok(());
         while let Some(batch) = batches.next().await {
+            let messages = match batch {
+                Ok(batch) => batch.messages,
+                Err(error) => {
+                    result = Err(failed(error));
+                    break;
+                }
+            };
             let view = self.daemon.swarm.view().ok();
-            for message in batch.map_err(failed)?.messages {
-                let line = line_of(view.as_ref(), message);
-                let is_new = earlier.get(&line.task).is_none_or(|last| line.time > *last);
-                // A dockerd does not know the end.
-                let is_in_period = options.until.is_none_or(|until| line.time.0 <= until);
-                if is_new
-                    && is_in_period
-                    && self
-                        .query
-                        .pattern
-                        .as_ref()
-                        .is_none_or(|pattern| pattern.matches(line.text.as_bytes()))
-                {
-                    self.sent.insert(line.task.clone(), line.time);
-                    self.send(line).await?;
+            for mut message in messages {
+                let part = std::mem::take(&mut message.data);
+                let head = head_of(view.as_ref(), message);
+                let writer = (head.task.clone(), head.is_stderr);
+                if let Some((head, text)) = joiner.push(writer, head, &part) {
+                    self.send_if_wanted(head, &text, &earlier).await?;
                 }
             }
         }
-        Ok(())
+        for (head, text) in joiner.finish() {
+            self.send_if_wanted(head, &text, &earlier).await?;
+        }
+        result
+    }
+
+    async fn send_if_wanted(
+        &mut self,
+        head: LogLine,
+        text: &[u8],
+        earlier: &HashMap<String, LogTime>,
+    ) -> Result<(), Stop> {
+        let is_new = earlier.get(&head.task).is_none_or(|last| head.time > *last);
+        // A dockerd does not know the end.
+        let is_in_period = self
+            .query
+            .options
+            .until
+            .is_none_or(|until| head.time.0 <= until);
+        let pattern = self.query.pattern.as_ref();
+        if !is_new || !is_in_period || pattern.is_some_and(|pattern| !pattern.matches(text)) {
+            return Ok(());
+        }
+        self.sent.insert(head.task.clone(), head.time);
+        let text = String::from_utf8_lossy(text).into_owned();
+        self.send(LogLine { text, ..head }).await
     }
 
     async fn send(&self, line: LogLine) -> Result<(), Stop> {
@@ -310,7 +336,8 @@ impl Merger {
     }
 }
 
-fn line_of(view: Option<&View>, message: LogMessage) -> LogLine {
+/// The line without its text.
+fn head_of(view: Option<&View>, message: LogMessage) -> LogLine {
     let is_stderr = message.stream() == LogStream::Stderr;
     let context = message.context.unwrap_or_default();
     LogLine {
@@ -323,7 +350,7 @@ fn line_of(view: Option<&View>, message: LogMessage) -> LogLine {
         task: context.task_id,
         node: context.node_id,
         is_stderr,
-        text: String::from_utf8_lossy(&message.data).into_owned(),
+        text: String::new(),
         attrs: message
             .attrs
             .into_iter()

@@ -17,7 +17,7 @@ use crate::node::Monitor;
 
 /// A node sends something at least this often, except while it counts lines for `tail`.
 const NODE_TIMEOUT: Duration = Duration::from_secs(90);
-/// Far more than an escaped entry of 16 KiB.
+/// More than the longest line has if all of its bytes are escaped.
 const MAX_LINE_BYTES: u64 = 4 << 20;
 
 /// The parameters that `GET /logs` and `GET /system/logs` share. `service` may be repeated.

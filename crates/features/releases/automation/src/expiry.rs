@@ -22,7 +22,9 @@ use skep_releases::triggers::{GitStack, record_name, record_of};
 use skep_store::records::{NamedRecord as _, Record as _, UnreadableRecord};
 use skep_store::{Tx, UpdateError, View};
 use skep_supervisor::{ServiceError, StatusHandle};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
+
+use crate::lifetime::{self, Step};
 
 /// No event reports that the last container of a volume is gone. The pause grows with the time since the expiry.
 const RETRY_SECONDS: std::ops::RangeInclusive<i64> = 2..=60;
@@ -30,6 +32,9 @@ const RETRY_SECONDS: std::ops::RangeInclusive<i64> = 2..=60;
 const MAX_PAUSE_SECONDS: i64 = 600;
 const LASTING_ERROR_SECONDS: i64 = 600;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// For each stack, its record and since when this leader has seen it unchanged.
+type Watched = BTreeMap<String, (Preview, Instant)>;
 
 /// The leader's service.
 #[derive(Debug)]
@@ -47,19 +52,34 @@ impl Previews {
         }
     }
 
-    /// Returns the seconds until the next expiry or retry.
-    async fn remove_expired(&self, term: &Term, previews: Vec<Preview>) -> i64 {
+    /// Returns the seconds until the next step or retry.
+    async fn remove_expired(&self, term: &Term, watched: &Watched) -> i64 {
         let now = Clock::of(&term.store).now().timestamp().seconds;
         let mut pause = MAX_PAUSE_SECONDS;
         let mut errors = BTreeMap::new();
-        for preview in previews {
-            let overdue = now - preview.expires;
-            if overdue < 0 {
-                pause = pause.min(-overdue);
-            } else if let Err(error) = self.remove(term, &preview).await {
-                pause =
-                    pause.min((overdue / 4).clamp(*RETRY_SECONDS.start(), *RETRY_SECONDS.end()));
-                errors.extend((overdue >= LASTING_ERROR_SECONDS).then_some((preview.stack, error)));
+        for (preview, since) in watched.values() {
+            let watched_seconds = u32::try_from(since.elapsed().as_secs()).unwrap_or(u32::MAX);
+            match lifetime::step(preview, watched_seconds, now) {
+                Step::Wait { seconds } => pause = pause.min(seconds),
+                Step::StoreCount { counted_seconds } => {
+                    // The changed record ends the pause. After a failure, the next count includes this one.
+                    let stored = term
+                        .store
+                        .update(|tx| store_count(tx, preview, counted_seconds));
+                    if stored.await.is_err() {
+                        pause = pause.min(*RETRY_SECONDS.start());
+                    }
+                }
+                Step::Remove { overdue_seconds } => {
+                    if let Err(error) = self.remove(term, preview).await {
+                        let retry = overdue_seconds / 4;
+                        pause =
+                            pause.min(retry.clamp(*RETRY_SECONDS.start(), *RETRY_SECONDS.end()));
+                        if overdue_seconds >= LASTING_ERROR_SECONDS {
+                            errors.insert(preview.stack.clone(), error);
+                        }
+                    }
+                }
             }
         }
         *self.errors.lock() = errors;
@@ -178,12 +198,12 @@ impl LeaderService for Previews {
     async fn run(&self, term: &Term, status: &StatusHandle) -> Result<(), ServiceError> {
         status.succeeded();
         let work = async {
+            let mut watched = Watched::new();
             loop {
                 let (view, mut watch) = term.store.watch();
-                // The doctor reports unreadable records.
-                let previews = Vec::from_iter(Preview::all(&view).flatten());
+                watched = watch_previews(&view, &watched);
                 drop(view);
-                let pause = self.remove_expired(term, previews).await;
+                let pause = self.remove_expired(term, &watched).await;
                 let change = async {
                     while Preview::name_in(&watch.recv().await?).is_none() {}
                     Some(())
@@ -223,6 +243,28 @@ impl Diagnostics for Previews {
     fn unreadable_records(&self, view: &View) -> Vec<UnreadableRecord> {
         Preview::unreadable(view)
     }
+}
+
+/// The doctor reports the records that cannot be read.
+fn watch_previews(view: &View, before: &Watched) -> Watched {
+    let mut watched = Watched::new();
+    for preview in Preview::all(view).flatten() {
+        let unchanged = before
+            .get(&preview.stack)
+            .filter(|(seen, _)| *seen == preview);
+        let since = unchanged.map_or_else(Instant::now, |(_, since)| *since);
+        watched.insert(preview.stack.clone(), (preview, since));
+    }
+    watched
+}
+
+fn store_count(tx: &mut Tx, preview: &Preview, counted_seconds: u32) -> Result<(), ControlError> {
+    if is_current(tx, preview) {
+        let mut counted = preview.clone();
+        counted.counted_seconds = Some(counted_seconds);
+        counted.put(tx)?;
+    }
+    Ok(())
 }
 
 /// The id and the hostname of each node.

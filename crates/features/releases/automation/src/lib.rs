@@ -10,6 +10,7 @@ mod expiry;
 mod git;
 mod images;
 mod keys;
+mod lifetime;
 mod messages;
 mod requests;
 mod server;

@@ -25,6 +25,9 @@ pub struct Preview {
     pub lifetime_seconds: u32,
     /// In seconds since 1970.
     pub expires: i64,
+    /// How much of the lifetime the leaders have counted on their monotonic clocks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub counted_seconds: Option<u32>,
     /// For each volume that it has mounted, whether that existed before.
     existed: BTreeMap<String, bool>,
     /// Those of its volumes that a service of anything else has mounted. They may have that service's data, so they stay.
@@ -173,6 +176,7 @@ pub(crate) fn renew<'a>(
         ..Preview::default()
     });
     preview.lifetime_seconds = lifetime_seconds;
+    preview.counted_seconds = None;
     preview.expires = tx.now().seconds + i64::from(lifetime_seconds);
     for spec in specs {
         preview.mark_volumes(tx, spec)?;

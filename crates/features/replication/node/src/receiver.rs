@@ -187,7 +187,7 @@ fn receive(
     if !volume.has_space(needed) {
         return Err(refuse(
             volume,
-            "its disk has no space for the replica".to_owned(),
+            "its disk has no space for the replica: no space left on device".to_owned(),
         ));
     }
     wire.send(&Answer::Ready)?;

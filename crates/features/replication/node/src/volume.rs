@@ -22,8 +22,8 @@ use super::disk_probe::{self, DiskHealth};
 use super::flushing::FlushControl;
 use super::notify::Notify;
 
-/// The space on the host's disk that a volume leaves free.
-const SPARE_BYTES: u64 = 64 << 20;
+/// With less free space, the host's disk counts as full. The tasks' own writes may use the reserve.
+const MIN_FREE_BYTES: u64 = 64 << 20;
 /// Flushes wait for a stalled standby until it exceeds the maximum lag, so this limits that.
 const MAX_STALL: Duration = Duration::from_secs(10);
 
@@ -262,11 +262,10 @@ impl Volume {
         self.notify.notify_all();
     }
 
-    /// Whether the host's disk has space for this much more, plus a reserve.
+    /// Whether the host's disk is not full, and keeps its reserve if this much more is written.
     pub fn has_space(&self, bytes: u64) -> bool {
-        let disk = rustix::fs::statvfs(self.place.dir());
-        disk.is_ok_and(|it| {
-            it.f_bavail.saturating_mul(it.f_frsize) >= bytes.saturating_add(SPARE_BYTES)
+        skep_files::reserve::Space::of(&self.place.dir()).is_ok_and(|space| {
+            space.free_bytes >= MIN_FREE_BYTES && (bytes == 0 || space.check(bytes).is_ok())
         })
     }
 

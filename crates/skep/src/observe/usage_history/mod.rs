@@ -40,6 +40,8 @@ pub struct UsageHistory(Arc<Mutex<History>>);
 #[derive(Debug, Default)]
 struct History {
     saved: Saved,
+    /// The time of the last reading, at which the graphs end.
+    now: u64,
     containers: BTreeMap<String, Series>,
     /// The last readings of the containers and of the services, by their ids.
     newest: [BTreeMap<String, Reading>; 2],
@@ -65,7 +67,7 @@ impl UsageHistory {
     /// The last hour of the host and of all containers.
     pub fn all(&self) -> Value {
         let history = self.0.lock();
-        let hour = |series: &Series| series.columns(Span::Hour, series);
+        let hour = |series: &Series| series.shown_at(history.now).columns(Span::Hour, series);
         let containers = BTreeMap::from_iter(
             history
                 .containers
@@ -80,15 +82,16 @@ impl UsageHistory {
         let history = self.0.lock();
         let host = &history.saved.host;
         let columns = match subject {
-            Subject::Host => Some(host.columns(span, host)),
+            Subject::Host => Some(host.shown_at(history.now).columns(span, host)),
             Subject::Container(id) => history
                 .containers
                 .get(id)
-                .map(|series| series.columns(span, series)),
+                .map(|series| series.shown_at(history.now).columns(span, series)),
             Subject::Services(ids) => {
                 let known =
                     Vec::from_iter(ids.iter().filter_map(|id| history.saved.services.get(*id)));
-                (!known.is_empty()).then(|| Series::sum(&known).columns(span, host))
+                let shown = Series::sum(&known).shown_at(history.now);
+                shown.last_at().map(|_| shown.columns(span, host))
             }
         };
         columns.unwrap_or_default()
@@ -142,7 +145,11 @@ impl UsageHistory {
         let read =
             move || -> io::Result<Saved> { Ok(serde_json::from_slice(&std::fs::read(path)?)?) };
         match skep_async::spawn_blocking(read).await {
-            Ok(Ok(saved)) => self.0.lock().saved = saved,
+            Ok(Ok(saved)) => {
+                let mut history = self.0.lock();
+                history.now = saved.host.last_at().unwrap_or_default();
+                history.saved = saved;
+            }
             Ok(Err(error)) if error.kind() != io::ErrorKind::NotFound => {
                 tracing::warn!(%error, "saved graphs cannot be read, and begin again");
             }
@@ -190,6 +197,7 @@ impl History {
                     .add_usage(&container.reading);
             }
         }
+        self.now = now;
         self.saved.add(now, host, &services);
         let containers = measurement
             .containers
@@ -209,7 +217,7 @@ impl Saved {
                 .add(now, *reading, &Span::ALL);
         }
         self.services.retain(|_, series| {
-            series.expire(now);
+            series.trim_to(&self.host);
             series.last_at().is_some()
         });
         while self.services.len() > MAX_SERVICES

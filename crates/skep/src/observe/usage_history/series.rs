@@ -98,25 +98,30 @@ impl Reading {
 }
 
 impl Series {
+    /// A step goes only to make room for a new one, so a wrong clock costs no more steps than it has lasted.
     pub fn add(&mut self, at: u64, reading: Reading, spans: &[Span]) {
         for span in spans {
             let steps = &mut self.0[*span as usize];
             let start = at / span.step_ms() * span.step_ms();
-            // If the clock was set back, the steps of its future go.
-            while steps.back().is_some_and(|Step(last, ..)| *last > start) {
-                steps.pop_back();
-            }
-            match steps.back_mut().filter(|Step(last, ..)| *last == start) {
-                Some(Step(_, count, sums)) => {
+            match steps.binary_search_by_key(&start, |step| step.0) {
+                Ok(index) => {
+                    let Step(_, count, sums) = &mut steps[index];
                     *count = count.saturating_add(1);
                     sums.iter_mut()
                         .zip(reading.values())
                         .for_each(|(sum, value)| *sum += value);
                 }
-                None => steps.push_back(Step(start, 1, reading.values())),
+                Err(index) => steps.insert(index, Step(start, 1, reading.values())),
+            }
+            if steps.len() as u64 > span.length_ms() / span.step_ms() {
+                let distance = |step: Option<&Step>| step.map(|step| step.0.abs_diff(start));
+                if distance(steps.back()) > distance(steps.front()) {
+                    steps.pop_back();
+                } else {
+                    steps.pop_front();
+                }
             }
         }
-        self.expire(at);
     }
 
     pub fn sum(all: &[&Self]) -> Self {
@@ -137,15 +142,22 @@ impl Series {
         }))
     }
 
-    pub fn expire(&mut self, now: u64) {
-        for (steps, span) in self.0.iter_mut().zip(Span::ALL) {
-            while steps
-                .front()
-                .is_some_and(|Step(start, ..)| start + span.length_ms() <= now)
-            {
-                steps.pop_front();
+    /// Keeps only the steps within the times that `whole` has.
+    pub fn trim_to(&mut self, whole: &Self) {
+        for (steps, all) in self.0.iter_mut().zip(&whole.0) {
+            if let Some((first, last)) = all.front().zip(all.back()) {
+                steps.retain(|step| (first.0..=last.0).contains(&step.0));
             }
         }
+    }
+
+    /// The steps of the spans that end at `now`.
+    pub fn shown_at(&self, now: u64) -> Self {
+        Self(Span::ALL.map(|span| {
+            let steps = self.0[span as usize].iter().copied();
+            let is_shown = |step: &Step| step.0 <= now && now < step.0 + span.length_ms();
+            steps.filter(is_shown).collect()
+        }))
     }
 
     /// When its newest step began. `None` if it has none.
@@ -230,8 +242,22 @@ mod tests {
             series.add(at, memory(1.0), &Span::ALL);
         }
         assert_eq!(
-            series.columns(Span::Hour, &series)["at"],
+            series.shown_at(60_000).columns(Span::Hour, &series)["at"],
             json!([30_000, 60_000])
+        );
+    }
+
+    #[test]
+    fn a_clock_that_is_wrong_for_a_moment_erases_no_graph() {
+        let year = 365 * 24 * HOUR_MS;
+        let mut series = Series::default();
+        for at in [year, 0, 2 * year, year + 30_000] {
+            series.add(at, memory(1.0), &Span::ALL);
+        }
+        let shown = series.shown_at(year + 30_000);
+        assert_eq!(
+            shown.columns(Span::Hour, &series)["at"],
+            json!([year, year + 30_000])
         );
     }
 }

@@ -39,6 +39,7 @@ impl RequestedFile {
             }
         };
         if !piece.is_empty() {
+            skep_files::reserve::check(&file, piece.len() as u64)?;
             file.write_all(piece)?;
             self.file = Some(file);
             return Ok(());

@@ -1,7 +1,7 @@
 //! Prints a line of a service's log, after the name of its task.
 
 use std::collections::BTreeMap;
-use std::io::Write as _;
+use std::io::{IsTerminal as _, Write as _};
 
 use serde_json::Value;
 use skep_client::StreamKind;
@@ -53,13 +53,22 @@ impl<'a> LinePrefixes<'a> {
         }
     }
 
-    /// `[time ]attributes message` with the attributes turned into `name.slot.task@node | `.
-    pub async fn format(&mut self, line: &str, matches: &Matches) -> String {
-        let (time, rest) = match matches.flag("timestamps") {
-            true => line.split_once(' ').unwrap_or(("", line)),
-            false => ("", line),
+    /// Splits `[time ]attributes text` into the task's id, the prefix `[time ]name.slot.task@node | `, and the text. `None`
+    /// if it names no task.
+    pub async fn split<'e>(
+        &mut self,
+        entry: &'e [u8],
+        matches: &Matches,
+    ) -> Option<(String, String, &'e [u8])> {
+        let has_time = matches.flag("timestamps");
+        let mut fields = entry.splitn(2 + usize::from(has_time), |byte| *byte == b' ');
+        let time = if has_time {
+            str::from_utf8(fields.next()?).ok()?
+        } else {
+            ""
         };
-        let (details, message) = rest.split_once(' ').unwrap_or((rest, ""));
+        let details = str::from_utf8(fields.next()?).ok()?;
+        let text = fields.next().unwrap_or_default();
         let mut attributes: BTreeMap<&str, &str> = details
             .split(',')
             .filter_map(|pair| pair.split_once('='))
@@ -75,7 +84,7 @@ impl<'a> LinePrefixes<'a> {
             .unwrap_or_default()
             .to_owned();
         if task.is_empty() {
-            return line.to_owned();
+            return None;
         }
         let mut formatted = self.prefix(&task, &node).await;
         if !time.is_empty() {
@@ -93,8 +102,7 @@ impl<'a> LinePrefixes<'a> {
                 formatted.push_str(&format!("{} ", rest.join(",")));
             }
         }
-        formatted.push_str(message);
-        formatted
+        Some((task, formatted, text))
     }
 
     /// `name.slot.task@node | `
@@ -131,6 +139,27 @@ impl<'a> LinePrefixes<'a> {
         let name = format!("{service}.{}", task["Slot"].as_u64().unwrap_or(0));
         self.tasks.insert(id.to_owned(), name);
     }
+}
+
+/// Prints a whole line after its prefix. A terminal gets the line's colours, and anything else its visible text.
+pub(super) fn write_line(kind: StreamKind, prefix: &str, line: &[u8]) -> Result<(), CliError> {
+    if crate::program::name() == "docker" {
+        return write(kind, &[prefix.as_bytes(), line].concat());
+    }
+    let is_terminal = match kind {
+        StreamKind::Stdout => std::io::stdout().is_terminal(),
+        StreamKind::Stderr => std::io::stderr().is_terminal(),
+    };
+    let text = line.strip_suffix(b"\n").unwrap_or(line);
+    let text = text.strip_suffix(b"\r").unwrap_or(text);
+    // A line that draws itself again would overwrite the prefix.
+    let visible = skep_lines::visible(text);
+    let shown = if is_terminal && !text.contains(&b'\r') {
+        text
+    } else {
+        visible.as_bytes()
+    };
+    write(kind, &[prefix.as_bytes(), shown, b"\n"].concat())
 }
 
 pub(super) fn write(kind: StreamKind, bytes: &[u8]) -> Result<(), CliError> {

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use skep_client::{StreamKind, escape, json_lines, url};
 use skep_objects::kept_logs::{LogEntry, LogLine};
 
-use super::log_lines::{LinePrefixes, write};
+use super::log_lines::{LinePrefixes, write, write_line};
 use crate::cmd::manager_support::explain_missing_route;
 use crate::cmd::objects::text;
 use crate::cmd::typed::decode;
@@ -21,12 +21,23 @@ pub(crate) async fn print_search(
     matches: &Matches,
     objects: &[&Value],
 ) -> Result<bool, CliError> {
-    let needs_search = matches.flag("all")
-        || !matches.text("grep").is_empty()
-        || !matches.text("until").is_empty();
-    if !needs_search && matches.text("since").is_empty() {
+    if !needs_search(matches) && matches.text("since").is_empty() {
         return Ok(false);
     }
+    search(context, matches, objects).await
+}
+
+fn needs_search(matches: &Matches) -> bool {
+    matches.flag("all") || !matches.text("grep").is_empty() || !matches.text("until").is_empty()
+}
+
+/// Like [`print_search`], also if no flag asks for it.
+pub(super) async fn search(
+    context: &Context,
+    matches: &Matches,
+    objects: &[&Value],
+) -> Result<bool, CliError> {
+    let needs_search = needs_search(matches);
     let since = unix_query("since", matches.text("since")).map_err(CliError::new)?;
     let until = unix_query("until", matches.text("until")).map_err(CliError::new)?;
     let mut query = vec![
@@ -134,15 +145,16 @@ async fn print_line(
             .map(|(key, value)| format!("{}={}", escape(key), escape(value)));
         shown.push_str(&format!("{} ", Vec::from_iter(pairs).join(",")));
     }
-    shown.push_str(&line.text);
-    write(
-        if line.is_stderr {
-            StreamKind::Stderr
-        } else {
-            StreamKind::Stdout
-        },
-        shown.as_bytes(),
-    )
+    let kind = if line.is_stderr {
+        StreamKind::Stderr
+    } else {
+        StreamKind::Stdout
+    };
+    if matches.flag("raw") {
+        write(kind, format!("{shown}{}", line.text).as_bytes())
+    } else {
+        write_line(kind, &shown, line.text.as_bytes())
+    }
 }
 
 pub(super) async fn purge(context: &Context, matches: &Matches) -> Result<(), CliError> {

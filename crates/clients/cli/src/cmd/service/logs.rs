@@ -2,10 +2,11 @@
 
 use futures::StreamExt as _;
 use serde_json::Value;
-use skep_client::{OutputChunk, escape, frames, url};
+use skep_client::{OutputChunk, StreamKind, escape, frames, url};
+use skep_lines::Joiner;
 
-use super::log_lines::{LinePrefixes, write};
-use super::log_search::print_search;
+use super::log_lines::{LinePrefixes, write, write_line};
+use super::log_search::{print_search, search};
 use crate::cmd::objects::text;
 use crate::context::Context;
 use crate::error::CliError;
@@ -38,11 +39,15 @@ pub(crate) async fn print_logs(
 ) -> Result<(), CliError> {
     let (path, object, is_tty) = find_logs(context, name).await?;
     let raw = matches.flag("raw");
-    if is_tty && !raw {
-        return Err(CliError::new("tty service logs only supported with --raw"));
-    }
     if print_search(context, matches, &[&object]).await? {
         return Ok(());
+    }
+    if is_tty && !raw {
+        // Docker's route sends a terminal's output without frames, so its lines cannot be told from their attributes.
+        if crate::program::name() != "docker" && search(context, matches, &[&object]).await? {
+            return Ok(());
+        }
+        return Err(CliError::new("tty service logs only supported with --raw"));
     }
     let since = unix_query("since", matches.text("since")).map_err(CliError::new)?;
     let switch = |on: bool| if on { "1" } else { "" };
@@ -61,17 +66,33 @@ pub(crate) async fn print_logs(
         .await?;
     let mut outputs = frames(stream, is_tty);
     let mut prefixes = LinePrefixes::new(context, matches, &[&object]);
+    let mut joiner = Joiner::default();
+    let mut result = Ok(());
     while let Some(output) = outputs.next().await {
-        let OutputChunk { kind, bytes } = output?;
+        let OutputChunk { kind, bytes } = match output {
+            Ok(output) => output,
+            Err(error) => {
+                result = Err(error);
+                break;
+            }
+        };
         if raw {
             write(kind, &bytes)?;
             continue;
         }
-        let line = String::from_utf8_lossy(&bytes);
-        let line = prefixes.format(&line, matches).await;
-        write(kind, line.as_bytes())?;
+        let Some((task, prefix, text)) = prefixes.split(&bytes, matches).await else {
+            write(kind, &bytes)?;
+            continue;
+        };
+        let writer = (task, kind == StreamKind::Stderr);
+        if let Some(((kind, prefix), line)) = joiner.push(writer, (kind, prefix), text) {
+            write_line(kind, &prefix, &line)?;
+        }
     }
-    Ok(())
+    for ((kind, prefix), line) in joiner.finish() {
+        write_line(kind, &prefix, &line)?;
+    }
+    result
 }
 
 /// Returns the path of the logs, the service or task, and whether that has a terminal.

@@ -214,6 +214,7 @@ struct Rotation {
     max_size: Option<u64>,
     max_files: u32,
     compress: bool,
+    keeps_bytes: bool,
 }
 
 impl Rotation {
@@ -256,6 +257,7 @@ impl Rotation {
             max_size,
             max_files,
             compress,
+            keeps_bytes: is_local,
         })
     }
 
@@ -265,6 +267,7 @@ impl Rotation {
             max_size_bytes: self.max_size,
             max_files: self.max_files,
             compress: self.compress,
+            keeps_bytes: self.keeps_bytes,
             attrs,
             overflow: None,
         }

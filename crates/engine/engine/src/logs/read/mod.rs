@@ -29,6 +29,9 @@ struct Line<'a> {
     #[serde(default)]
     stream: &'a str,
     time: &'a str,
+    /// The bytes of a text that is not UTF-8.
+    #[serde(default)]
+    hex: &'a str,
     #[serde(default)]
     attrs: std::collections::BTreeMap<String, String>,
 }
@@ -274,10 +277,14 @@ pub fn parse(line: &[u8]) -> Option<LogRecord> {
     } else {
         StreamKind::Stdout
     };
+    let bytes = match hex::decode(line.hex) {
+        Ok(bytes) if !bytes.is_empty() => Bytes::from(bytes),
+        _ => Bytes::copy_from_slice(line.log.as_bytes()),
+    };
     Some(LogRecord {
         stream,
         time,
-        bytes: Bytes::copy_from_slice(line.log.as_bytes()),
+        bytes,
         attributes: line.attrs.into_iter().collect(),
     })
 }

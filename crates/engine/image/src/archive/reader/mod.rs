@@ -113,6 +113,7 @@ impl<R: Read> Reader<R> {
             match self.read(&mut buffer[..most])? {
                 0 => return Err(cut_off()),
                 count => {
+                    skep_files::reserve::check(file, count as u64)?;
                     file.write_all_at(&buffer[..count], offset)?;
                     offset += count as u64;
                     length -= count as u64;

@@ -4,7 +4,8 @@
 //! {"log":"text\n","stream":"stdout","attrs":{…},"time":"2026-11-23T07:00:00.123456789Z"}
 //! ```
 //!
-//! An entry whose text ends without a line feed was cut there, or the stream ended.
+//! An entry whose text ends without a line feed was cut there, or the stream ended. With `local`, one whose text is not
+//! UTF-8 also has `"hex"`, its bytes.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
@@ -30,6 +31,8 @@ pub(super) struct FileLog {
     time: String,
     /// Entries not written yet.
     out: Vec<u8>,
+    /// For each stream, whether its last entry was a part of a line that goes on.
+    is_in_line: [bool; 2],
     /// The disk refused; said once.
     has_logged_error: bool,
     /// The process that compresses the last rotated file.
@@ -56,6 +59,7 @@ impl FileLog {
             stamp: TimestampCache::default(),
             time: String::new(),
             out: Vec::new(),
+            is_in_line: [false; 2],
             has_logged_error: false,
             compressor: None,
         })
@@ -76,10 +80,17 @@ impl FileLog {
     /// Adds a line, or a part of one.
     pub(super) fn entry(&mut self, stream: Stream, text: &[u8]) {
         let pending = u64::try_from(self.out.len()).unwrap_or(u64::MAX);
+        // Files are searched and deleted one by one, so the rotation waits for the end of a line.
+        let grace = if self.is_in_line.contains(&true) {
+            skep_lines::MAX_LINE_BYTES as u64
+        } else {
+            0
+        };
+        self.is_in_line[stream as usize] = skep_lines::is_continued(text);
         if self
             .spec
             .max_size_bytes
-            .is_some_and(|max| self.size + pending >= max)
+            .is_some_and(|max| self.size + pending >= max.saturating_add(grace))
         {
             self.end();
             if let Err(e) = self.rotate() {
@@ -93,6 +104,9 @@ impl FileLog {
             Stream::Stdout => br#"","stream":"stdout""#,
             Stream::Stderr => br#"","stream":"stderr""#,
         });
+        if self.spec.keeps_bytes && str::from_utf8(text).is_err() {
+            out.extend_from_slice(format!(r#","hex":"{}""#, hex::encode(text)).as_bytes());
+        }
         out.extend_from_slice(self.attrs.as_bytes());
         out.extend_from_slice(br#","time":""#);
         out.extend_from_slice(self.time.as_bytes());

@@ -12,13 +12,12 @@ use std::io;
 use std::os::fd::BorrowedFd;
 use std::time::Duration;
 
+use skep_lines::MAX_ENTRY_BYTES;
+
 use super::spec::LogSpec;
 use super::time::now_ns;
 use file::FileLog;
 use forward::LogForwarder;
-
-/// Docker cuts lines here.
-const MAX_LINE_BYTES: usize = 16 * 1024;
 
 /// How long the end of a container is delayed until a separately written log file is complete, because
 /// clients read the last lines after the end.
@@ -72,22 +71,26 @@ impl Log {
         let now = self.begin(bytes.len());
         let mut partial = std::mem::take(&mut self.partial[stream as usize]);
         while !bytes.is_empty() {
-            let room = MAX_LINE_BYTES - partial.len();
+            let room = MAX_ENTRY_BYTES - partial.len();
             let window = &bytes[..bytes.len().min(room)];
             let newline = window.iter().position(|b| *b == b'\n');
             let taken = newline.map_or(window.len(), |at| at + 1);
             let (line, rest) = bytes.split_at(taken);
             bytes = rest;
-            if newline.is_none() && partial.len() + line.len() < MAX_LINE_BYTES {
+            if newline.is_none() && partial.len() + line.len() < MAX_ENTRY_BYTES {
                 partial.extend_from_slice(line);
                 break;
             }
-            let is_part = newline.is_none();
-            if partial.is_empty() {
-                self.entry(stream, line, now, is_part);
+            if newline.is_none() {
+                partial.extend_from_slice(line);
+                let end = end_of_whole_characters(&partial);
+                self.entry(stream, &partial[..end], now, true);
+                partial.drain(..end);
+            } else if partial.is_empty() {
+                self.entry(stream, line, now, false);
             } else {
                 partial.extend_from_slice(line);
-                self.entry(stream, &partial, now, is_part);
+                self.entry(stream, &partial, now, false);
                 partial.clear();
             }
         }
@@ -154,6 +157,16 @@ impl Log {
     pub(super) fn waits_for(&self) -> Option<BorrowedFd<'_>> {
         self.forward.as_ref().and_then(LogForwarder::waits_for)
     }
+}
+
+/// Where to cut a part of a line. JSON cannot hold half a character, so the first bytes of one wait for the next part.
+fn end_of_whole_characters(part: &[u8]) -> usize {
+    let is_incomplete = |start: &usize| {
+        str::from_utf8(&part[*start..])
+            .is_err_and(|error| error.valid_up_to() == 0 && error.error_len().is_none())
+    };
+    let mut starts = part.len().saturating_sub(3)..part.len();
+    starts.find(is_incomplete).unwrap_or(part.len())
 }
 
 #[cfg(test)]

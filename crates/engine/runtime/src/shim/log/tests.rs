@@ -22,6 +22,7 @@ impl TestDir {
             max_size_bytes,
             max_files,
             compress: false,
+            keeps_bytes: false,
             attrs: Default::default(),
         });
         Log::open(&spec).unwrap().unwrap()
@@ -69,7 +70,7 @@ fn lines_are_joined_across_reads() {
 fn long_lines_are_cut_at_16_kib() {
     let place = TestDir::new("long");
     let mut log = place.log(None, 1);
-    let mut text = vec![b'x'; MAX_LINE_BYTES * 2 + 5];
+    let mut text = vec![b'x'; MAX_ENTRY_BYTES * 2 + 5];
     text.push(b'\n');
     for part in text.chunks(10_000) {
         log.write(Stream::Stdout, part);
@@ -79,7 +80,21 @@ fn long_lines_are_cut_at_16_kib() {
         .iter()
         .map(|l| l["log"].as_str().unwrap().len())
         .collect();
-    assert_eq!(lengths, [MAX_LINE_BYTES, MAX_LINE_BYTES, 6]);
+    assert_eq!(lengths, [MAX_ENTRY_BYTES, MAX_ENTRY_BYTES, 6]);
+}
+
+#[test]
+fn a_long_line_is_cut_between_characters_and_stays_in_one_file() {
+    let place = TestDir::new("characters");
+    let mut log = place.log(Some(1000), 2);
+    let text = format!("ab{}\n", "€".repeat(19_000));
+    for part in text.as_bytes().chunks(10_000) {
+        log.write(Stream::Stdout, part);
+    }
+    log.write(Stream::Stdout, b"next\n");
+    let entries = place.lines("log.1");
+    let stored = String::from_iter(entries.iter().map(|entry| entry["log"].as_str().unwrap()));
+    assert!(stored == text);
 }
 
 #[test]

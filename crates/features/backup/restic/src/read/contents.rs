@@ -88,6 +88,7 @@ fn write_at(file: &File, content: &[u8], offset: u64) -> std::io::Result<()> {
         at += holes;
         let pages = rest[holes..].chunks(PAGE).take_while(|page| !is_hole(page));
         let length = pages.map(<[u8]>::len).sum::<usize>();
+        skep_files::reserve::check(file, length as u64)?;
         file.write_all_at(&content[at..at + length], offset + at as u64)?;
         at += length;
     }

@@ -175,7 +175,7 @@ fn create(node: &Node, path: &Path) -> std::io::Result<()> {
 
 /// What is not written stays a hole, unless the original had reserved its space.
 fn set_size(file: &File, node: &Node) -> std::io::Result<()> {
-    if node.skep_allocated {
+    if node.skep_allocated && skep_files::reserve::check(file, node.size).is_ok() {
         // A file system that cannot, or has no room for it, still gets the content.
         let _ = rustix::fs::fallocate(file, FallocateFlags::empty(), 0, node.size);
     }

@@ -156,6 +156,7 @@ impl Apply<'_, '_, '_> {
     }
 
     fn write(&mut self, file: &File, offset: u64, length: usize) -> Result<()> {
+        skep_files::reserve::check(file, length as u64).map_err(on("write"))?;
         let mut written = 0;
         while written < length {
             let part = self.input.take(length - written)?;

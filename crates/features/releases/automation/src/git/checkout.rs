@@ -6,6 +6,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use skep_files::reserve::Space;
 use skep_objects::automation::{Commit, GitUrl, Transport};
 
 use super::repository::{GitError, Repository, output_of};
@@ -15,7 +16,9 @@ const MAX_FILES: usize = 200_000;
 const MAX_SUBMODULES: usize = 100;
 const FETCH_TIMEOUT: Duration = Duration::from_secs(600);
 /// No event reports the size of a download.
-const SIZE_POLL_INTERVAL: Duration = Duration::from_millis(250);
+const SIZE_POLL_INTERVAL: Duration = Duration::from_millis(25);
+/// What a fast download writes in that time. It is stopped so much before the disk's reserve.
+const BYTES_PER_POLL: u64 = 4 << 20;
 /// The mode of a submodule in a tree.
 const SUBMODULE_MODE: &str = "160000";
 
@@ -47,9 +50,10 @@ pub async fn fetch(
         bytes: 0,
         files: 0,
     };
+    check_space(files, BYTES_PER_POLL)?;
     tokio::select! {
         fetched = checkout.fetch_all(commit, files) => fetched?,
-        () = wait_until_too_large(git_dir) => return Err(too_large()),
+        error = wait_until_too_large(git_dir, files) => return Err(error),
         () = tokio::time::sleep(FETCH_TIMEOUT) => {
             return Err(GitError::Failed(format!("the download takes more than {} minutes", FETCH_TIMEOUT.as_secs() / 60)));
         }
@@ -126,6 +130,7 @@ impl Checkout<'_> {
         let listing = self
             .git(part, &["ls-tree", "-r", "-l", "-z", &part.id])
             .await?;
+        let bytes_before = self.bytes;
         let mut submodules = Vec::new();
         for (fields, path) in listing
             .split_terminator('\0')
@@ -141,6 +146,7 @@ impl Checkout<'_> {
         if self.bytes > MAX_BYTES || self.files > MAX_FILES {
             return Err(too_large());
         }
+        check_space(&part.files, self.bytes - bytes_before)?;
         // The index of the part before would have its files removed.
         let _ = fs::remove_file(self.git_dir.join("index"));
         self.git(part, &["read-tree", "-u", "--reset", &part.id])
@@ -212,7 +218,14 @@ fn too_large() -> GitError {
     ))
 }
 
-async fn wait_until_too_large(git_dir: &Path) {
+/// The commit is not at fault, so it is tried again.
+fn check_space(files: &Path, bytes: u64) -> Result<(), GitError> {
+    let checked = Space::of(files).and_then(|space| space.check(bytes));
+    checked.map_err(|error| GitError::Failed(format!("write the checkout on the leader: {error}")))
+}
+
+/// Returns when the download exceeds its limit, or reaches the disk's reserve.
+async fn wait_until_too_large(git_dir: &Path, files: &Path) -> GitError {
     loop {
         tokio::time::sleep(SIZE_POLL_INTERVAL).await;
         let packs = fs::read_dir(git_dir.join("objects/pack"))
@@ -224,7 +237,10 @@ async fn wait_until_too_large(git_dir: &Path) {
             .sum::<u64>()
             > MAX_BYTES
         {
-            return;
+            return too_large();
+        }
+        if let Err(error) = check_space(files, BYTES_PER_POLL) {
+            return error;
         }
     }
 }

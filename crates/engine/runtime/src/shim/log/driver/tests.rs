@@ -221,6 +221,7 @@ fn a_file_has_the_same_lines_as_one_written_in_place() {
         max_size_bytes: None,
         max_files: 1,
         compress: false,
+        keeps_bytes: false,
         attrs: BTreeMap::new(),
     });
     let mut line = Line::default();

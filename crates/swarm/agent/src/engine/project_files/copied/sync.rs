@@ -130,8 +130,8 @@ fn stage(staging: &Path, mount: &Path, plan: &Plan, version: &Version) -> io::Re
             ignore_unmapped(lchown(&staged, Some(wanted.uid), Some(wanted.gid)))?;
             continue;
         }
-        let mut file = open(&staged, OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL)?;
-        io::copy(&mut content, &mut file)?;
+        let file = open(&staged, OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL)?;
+        io::copy(&mut content, &mut skep_files::reserve::Writer(&file))?;
         set_attributes(&file, change, wanted)?;
         if syncs_each {
             file.sync_all()?;

@@ -328,7 +328,8 @@ pub(super) fn write(at: &Path, entry: &Entry, owner: &Entry, in_place: bool) -> 
         symlink(OsStr::from_bytes(&entry.data), &temporary)?;
     } else {
         let mut file = open(&temporary, OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL)?;
-        file.write_all(&entry.data)
+        reserve(&file, entry.data.len() as u64)
+            .and_then(|()| file.write_all(&entry.data))
             .and_then(|()| finish(file))
             .inspect_err(|_| _ = fs::remove_file(&temporary))?;
     }
