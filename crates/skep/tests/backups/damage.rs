@@ -231,7 +231,7 @@ fn a_volume_in_use_without_room_for_a_snapshot_is_backed_up_with_an_error() {
     fs::create_dir(&snapshots).unwrap();
     let mut mount = std::process::Command::new("mount");
     let mounted = mount
-        .args(["-t", "tmpfs", "-o", "size=1m", "tmpfs"])
+        .args(["-t", "tmpfs", "-o", "size=16k", "tmpfs"])
         .arg(&snapshots)
         .status();
     assert!(mounted.unwrap().success());

@@ -288,11 +288,11 @@ fn a_test_never_fills_the_disk() {
     .refused();
     assert_has(&refused, "the restore test was skipped");
     assert_eq!(sh(host, "skep volume ls -q").ok(), "data");
-    fs::write(
-        super::content(host, "data").join("large"),
-        vec![1; 450 << 20],
-    )
-    .unwrap();
+    // Only half of the reserve is left.
+    let space = skep_files::reserve::Space::of(&volumes).unwrap();
+    let bytes = space.free_bytes - space.reserve_bytes() / 2;
+    let large = fs::File::create(super::content(host, "data").join("large")).unwrap();
+    rustix::fs::fallocate(large, rustix::fs::FallocateFlags::empty(), 0, bytes).unwrap();
     let refused = sh(host, "skep volume test-restore data").refused();
     assert!(
         refused.contains("skipped") && !refused.contains("Loading"),

@@ -27,7 +27,10 @@ fn a_full_disk_fails_the_release_and_leaves_the_old_file_whole() {
 
     let free = fill_disk(host);
     let error = deploy(&larger).refused();
-    assert!(error.contains("no space left on device"), "{error}");
+    assert!(
+        error.to_lowercase().contains("no space left on device"),
+        "{error}"
+    );
     let copy = fs::read_to_string(host.dir.join("project/conf/app")).unwrap();
     assert!(copy == "old", "the file has {} bytes", copy.len());
     skep(&cluster.hosts[0], "stack rollback shop");

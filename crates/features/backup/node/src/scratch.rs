@@ -15,7 +15,9 @@ use super::{BackupFailure, Backups, Result, blocking};
 
 const PREFIX: &str = "restoring-";
 /// No event reports that a disk is filling up.
-const SPACE_POLL_INTERVAL: Duration = Duration::from_millis(200);
+const SPACE_POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// What a fast load writes in that time. It is stopped so much before the reserve.
+const BYTES_PER_POLL: u64 = 8 << 20;
 
 impl Backups {
     /// Runs `work` with the name of a new volume. Afterwards that is removed, unless it was renamed, and so is a container of
@@ -103,10 +105,10 @@ pub(super) fn check_space(path: &Path, bytes: u64) -> Result<()> {
     })
 }
 
-/// Returns when no more than the reserve is free. Nothing tells beforehand how large a loaded dump is.
+/// Returns when little more than the reserve is free. Nothing tells beforehand how large a loaded dump is.
 pub(super) async fn await_low_space(path: &Path) -> BackupFailure {
     loop {
-        if let Err(error) = check_space(path, 0) {
+        if let Err(error) = check_space(path, BYTES_PER_POLL) {
             return error;
         }
         tokio::time::sleep(SPACE_POLL_INTERVAL).await;
