@@ -4,7 +4,7 @@ use std::error::Error as _;
 use std::io;
 use std::pin::Pin;
 use std::sync::{Arc, Weak};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use hyper::client::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
@@ -27,15 +27,15 @@ pub(crate) struct Http2Connection {
     sender: http2::SendRequest<RequestBody>,
     /// Only the driver knows the task's stream limit.
     driver: Weak<Mutex<Driver>>,
-    /// Its reference count, less one, is the number of requests in progress.
-    streams: Arc<()>,
+    /// When the head of the last response arrived. Its reference count, less one, is the number of requests in progress.
+    answered_at: Arc<Mutex<Instant>>,
 }
 
 /// Counts as a stream of its connection until it is dropped.
 #[derive(Debug)]
 pub(crate) struct Http2Stream {
     pub sender: http2::SendRequest<RequestBody>,
-    _count: Arc<()>,
+    answered_at: Arc<Mutex<Instant>>,
 }
 
 impl Http2Connection {
@@ -51,7 +51,7 @@ impl Http2Connection {
         let connection = Self {
             sender,
             driver: Arc::downgrade(&driver),
-            streams: Arc::default(),
+            answered_at: Arc::new(Mutex::new(Instant::now())),
         };
         skep_async::spawn(std::future::poll_fn(move |context| {
             Pin::new(&mut *driver.lock()).poll(context)
@@ -64,7 +64,11 @@ impl Http2Connection {
     }
 
     pub fn open_streams(&self) -> usize {
-        Arc::strong_count(&self.streams) - 1
+        Arc::strong_count(&self.answered_at) - 1
+    }
+
+    pub fn is_idle_for(&self, time: Duration) -> bool {
+        self.open_streams() == 0 && self.answered_at.lock().elapsed() > time
     }
 
     /// Whether another request would be sent without waiting for the end of a stream.
@@ -77,8 +81,14 @@ impl Http2Connection {
     pub fn stream(&self) -> Http2Stream {
         Http2Stream {
             sender: self.sender.clone(),
-            _count: Arc::clone(&self.streams),
+            answered_at: Arc::clone(&self.answered_at),
         }
+    }
+}
+
+impl Http2Stream {
+    pub fn note_response(&self) {
+        *self.answered_at.lock() = Instant::now();
     }
 }
 

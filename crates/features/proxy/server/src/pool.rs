@@ -19,6 +19,7 @@ use tokio_rustls::TlsConnector;
 use crate::framing::{MAX_HEADERS, has_unknown_coding, remove_ambiguous_length};
 use crate::http2_connection::{Http2Connection, Http2Stream, is_unprocessed};
 use crate::request_body::{Recording, RequestBody};
+use crate::reuse::{Attempt, IdleConnections, Reusable, SAFE_IDLE_TIME};
 use crate::rewound::Rewound;
 use crate::trust;
 
@@ -30,11 +31,6 @@ const DEAD_PEER_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_HTTP2_ATTEMPTS: u32 = 8;
 /// A client that does not read holds about three such buffers. It also limits the head of a response.
 pub(crate) const BUFFER_BYTES: usize = 128 << 10;
-const MAX_IDLE_PER_UPSTREAM: usize = 256;
-const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
-/// Node.js closes connections after five idle seconds. A request that is not idempotent does not use one that may be
-/// closing.
-const NON_IDEMPOTENT_IDLE_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Where a request goes, and how.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -51,15 +47,17 @@ pub(crate) struct Upstream {
 
 #[derive(Debug, Default)]
 pub(crate) struct Pool {
-    idle: Mutex<BTreeMap<Upstream, Vec<Idle>>>,
+    idle: Mutex<BTreeMap<Upstream, IdleConnections<Http1Sender>>>,
     /// An HTTP/2 request uses the first connection that is below its stream limit.
     shared: Mutex<BTreeMap<Upstream, Vec<Http2Connection>>>,
 }
 
-#[derive(Debug)]
-struct Idle {
-    sender: http1::SendRequest<RequestBody>,
-    since: Instant,
+type Http1Sender = http1::SendRequest<RequestBody>;
+
+impl Reusable for Http1Sender {
+    fn is_closed(&self) -> bool {
+        Http1Sender::is_closed(self)
+    }
 }
 
 /// A connection in use.
@@ -69,7 +67,8 @@ pub(crate) enum PooledConnection {
     Http1 {
         pool: Arc<Pool>,
         to: Upstream,
-        sender: http1::SendRequest<RequestBody>,
+        sender: Http1Sender,
+        answered_at: Instant,
     },
     Http2 {
         _stream: Http2Stream,
@@ -78,17 +77,18 @@ pub(crate) enum PooledConnection {
 
 impl PooledConnection {
     pub fn release(self) {
-        let Self::Http1 { pool, to, sender } = self else {
-            return;
-        };
-        if sender.is_closed() {
-            return;
-        }
-        let mut idle = pool.idle.lock();
-        let idle = idle.entry(to).or_default();
-        if idle.len() < MAX_IDLE_PER_UPSTREAM {
-            let since = Instant::now();
-            idle.push(Idle { sender, since });
+        if let Self::Http1 {
+            pool,
+            to,
+            sender,
+            answered_at,
+        } = self
+            && !sender.is_closed()
+        {
+            let mut idle = pool.idle.lock();
+            idle.entry(to)
+                .or_default()
+                .put(sender, answered_at, Instant::now());
         }
     }
 }
@@ -126,10 +126,11 @@ impl Pool {
         self: &Arc<Self>,
         to: Upstream,
         request: Request<RequestBody>,
+        attempt: Attempt,
     ) -> Result<(Response<Incoming>, Option<PooledConnection>), SendError> {
         match to.scheme {
-            Scheme::H2c => Box::pin(self.send_shared(to, request)).await,
-            Scheme::Http | Scheme::Https => self.send_alone(to, request).await,
+            Scheme::H2c => Box::pin(self.send_shared(to, request, attempt)).await,
+            Scheme::Http | Scheme::Https => self.send_alone(to, request, attempt).await,
         }
     }
 
@@ -137,11 +138,11 @@ impl Pool {
         self: &Arc<Self>,
         to: Upstream,
         mut request: Request<RequestBody>,
+        attempt: Attempt,
     ) -> Result<(Response<Incoming>, Option<PooledConnection>), SendError> {
         let address = to.address;
-        let is_repeatable = request.method().is_idempotent();
         loop {
-            let kept = self.take(&to, is_repeatable);
+            let kept = self.take(&to, attempt);
             let is_new = kept.is_none();
             let mut sender = match kept {
                 Some(sender) => sender,
@@ -170,8 +171,13 @@ impl Pool {
                     if remove_ambiguous_length(response.headers_mut()) {
                         return Ok((response, None));
                     }
-                    let pool = Arc::clone(self);
-                    return Ok((response, Some(PooledConnection::Http1 { pool, to, sender })));
+                    let connection = PooledConnection::Http1 {
+                        pool: Arc::clone(self),
+                        to,
+                        sender,
+                        answered_at: Instant::now(),
+                    };
+                    return Ok((response, Some(connection)));
                 }
                 Err(mut error) => match error.take_message() {
                     Some(unsent) if !is_new => request = unsent,
@@ -185,7 +191,15 @@ impl Pool {
                         });
                     }
                     None => {
-                        let source = error.into_error().into();
+                        let error = error.into_error();
+                        // A client that fails to send its body says nothing about the task.
+                        if !is_new
+                            && !error.is_user()
+                            && let Some(idle) = self.idle.lock().get_mut(&to)
+                        {
+                            idle.distrust();
+                        }
+                        let source = error.into();
                         return Err(SendError::Broken { address, source });
                     }
                 },
@@ -197,12 +211,13 @@ impl Pool {
         &self,
         to: Upstream,
         request: Request<RequestBody>,
+        attempt: Attempt,
     ) -> Result<(Response<Incoming>, Option<PooledConnection>), SendError> {
         let address = to.address;
         let (head, mut body) = request.into_parts();
         let mut attempts = 0;
         let source = loop {
-            let mut stream = match self.free_stream(&to) {
+            let mut stream = match self.free_stream(&to, attempt) {
                 Some(stream) => stream,
                 None => match Box::pin(self.connect_shared(to.clone())).await {
                     Ok(stream) => stream,
@@ -215,6 +230,7 @@ impl Pool {
             let mut error = match stream.sender.try_send_request(request).await {
                 Ok(response) => {
                     recording.stop();
+                    stream.note_response();
                     return Ok((response, Some(PooledConnection::Http2 { _stream: stream })));
                 }
                 Err(error) => error,
@@ -241,9 +257,14 @@ impl Pool {
         })
     }
 
-    fn free_stream(&self, to: &Upstream) -> Option<Http2Stream> {
-        let shared = self.shared.lock();
-        let free = shared.get(to)?.iter().find(|it| it.has_capacity());
+    fn free_stream(&self, to: &Upstream, attempt: Attempt) -> Option<Http2Stream> {
+        let mut shared = self.shared.lock();
+        let kept = shared.get_mut(to)?;
+        // Not every server announces with GOAWAY that it closes an idle connection.
+        if attempt == Attempt::Last {
+            kept.retain(|connection| !connection.is_idle_for(SAFE_IDLE_TIME));
+        }
+        let free = kept.iter().find(|connection| connection.has_capacity());
         free.map(Http2Connection::stream)
     }
 
@@ -261,36 +282,14 @@ impl Pool {
         Ok(stream)
     }
 
-    /// The most recently used connection, so that the others expire.
-    fn take(&self, to: &Upstream, is_repeatable: bool) -> Option<http1::SendRequest<RequestBody>> {
-        let limit = if is_repeatable {
-            IDLE_TIMEOUT
-        } else {
-            NON_IDEMPOTENT_IDLE_TIMEOUT
-        };
-        let mut idle = self.idle.lock();
-        let idle = idle.get_mut(to)?;
-        while let Some(kept) = idle.pop() {
-            if kept.since.elapsed() > limit {
-                // Those below are older.
-                if is_repeatable {
-                    idle.clear();
-                } else {
-                    idle.push(kept);
-                }
-                return None;
-            }
-            if !kept.sender.is_closed() {
-                return Some(kept.sender);
-            }
-        }
-        None
+    fn take(&self, to: &Upstream, attempt: Attempt) -> Option<Http1Sender> {
+        self.idle.lock().get_mut(to)?.take(attempt, Instant::now())
     }
 
     /// Closes connections to tasks that are gone, and idle ones.
     pub fn sweep(&self, is_known: impl Fn(&SocketAddr) -> bool) {
         self.idle.lock().retain(|to, idle| {
-            idle.retain(|kept| kept.since.elapsed() < IDLE_TIMEOUT && !kept.sender.is_closed());
+            idle.remove_unusable(Instant::now());
             is_known(&to.address) && !idle.is_empty()
         });
         self.shared.lock().retain(|to, kept| {
@@ -303,7 +302,7 @@ impl Pool {
     }
 }
 
-async fn connect(to: &Upstream) -> io::Result<http1::SendRequest<RequestBody>> {
+async fn connect(to: &Upstream) -> io::Result<Http1Sender> {
     let stream = open(to.address).await?;
     if to.is_upload {
         socket2::SockRef::from(&stream).set_tcp_user_timeout(None)?;
@@ -324,7 +323,7 @@ async fn connect(to: &Upstream) -> io::Result<http1::SendRequest<RequestBody>> {
 
 async fn begin(
     stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
-) -> io::Result<http1::SendRequest<RequestBody>> {
+) -> io::Result<Http1Sender> {
     let mut builder = http1::Builder::new();
     builder
         .allow_obsolete_multiline_headers_in_responses(true)

@@ -4,7 +4,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use http::request::Parts;
 use http::uri::Authority;
 use http::{HeaderValue, Request, Response, StatusCode, Uri, Version, header};
 use hyper::body::{Body as _, Incoming};
@@ -13,7 +12,9 @@ use skep_middleware::table::{AuthOptions, Scheme};
 use crate::failure::{Failure, task_lost};
 use crate::pool::{self, Pool, PooledConnection, SendError, Upstream};
 use crate::request_body::RequestBody;
+use crate::request_copy::RequestCopy;
 use crate::response_body::ResponseBody;
+use crate::reuse::Attempt;
 use crate::services::{Service, TASK_WAIT_TIMEOUT, Task, Wait};
 use crate::shared::Shared;
 
@@ -91,7 +92,8 @@ impl Proxy {
         options: &SendOptions<'_>,
     ) -> Result<Sent, Failure> {
         let is_grpc = is_grpc(&request);
-        let copy = Copy::of(&request);
+        let is_upgrade = request.headers().contains_key(header::UPGRADE);
+        let copy = RequestCopy::of(&request);
         let mut tried: Vec<SocketAddr> = Vec::new();
         let (mut seen, mut refused_at) = (0, None);
         let mut failure: Option<Failure> = None;
@@ -120,23 +122,27 @@ impl Proxy {
                 service.note_unreachable();
                 return Err(failure);
             };
-            if is_grpc && task.upstream.scheme == Scheme::Http {
-                task.upstream.scheme = Scheme::H2c;
-            }
+            task.upstream.scheme = match task.upstream.scheme {
+                // HTTP/2 has no `Upgrade` header.
+                Scheme::Http | Scheme::H2c if is_upgrade => Scheme::Http,
+                Scheme::Http if is_grpc => Scheme::H2c,
+                scheme => scheme,
+            };
             task.upstream.is_upload = is_upload && task.upstream.scheme != Scheme::H2c;
             let address = task.upstream.address;
             address_to(&mut request, &task.upstream, service.spec.hides_host);
             let checks = if copy.is_some() { 1 } else { LOSS_CHECKS };
-            let mut attempt = task.in_use.attempt();
+            let spare = copy.as_ref().filter(|_| seen + 1 < options.attempts.max(2));
+            let mut counted = task.in_use.attempt();
             let sent = tokio::select! {
                 biased;
-                sent = self.pool.send(task.upstream.clone(), request) => sent,
+                sent = self.pool.send(task.upstream.clone(), request, attempt_with(spare)) => sent,
                 error = task_lost(service, address, checks) => Err(error),
             };
-            attempt.has_succeeded = sent
+            counted.has_succeeded = sent
                 .as_ref()
                 .is_ok_and(|(response, _)| !response.status().is_server_error());
-            drop(attempt);
+            drop(counted);
             let error = match sent {
                 Ok((response, connection)) => {
                     failing.remove(&address);
@@ -150,14 +156,14 @@ impl Proxy {
             };
             tried.push(address);
             failure = Some(Failure::of(&error));
-            request = match (error, &copy) {
+            request = match (error, spare) {
                 (SendError::Connect { request, .. }, _) => {
                     failing.add(address);
                     refused_at.get_or_insert_with(Instant::now);
                     *request
                 }
                 // It may be the client's fault, or an idle connection that the task has just closed.
-                (SendError::Broken { .. }, Some(copy)) if seen + 1 < options.attempts.max(2) => {
+                (SendError::Broken { .. }, Some(copy)) => {
                     seen += 1;
                     if service.tasks().len() == 1 {
                         tried.clear();
@@ -236,7 +242,7 @@ impl Proxy {
     ) -> Option<StatusCode> {
         let has_host = request.headers().contains_key(header::HOST);
         address_to(&mut request, &to, !has_host);
-        let sent = self.pool.send(to, request).await;
+        let sent = self.send_to(to, request).await;
         sent.ok().map(|(response, _)| response.status())
     }
 
@@ -291,7 +297,7 @@ impl Proxy {
                 is_upload: false,
             };
             address_to(&mut request, &to, false);
-            match self.pool.send(to, request).await {
+            match self.send_to(to, request).await {
                 Ok((response, connection)) => {
                     return Ok(response.map(|body| ResponseBody::passed(body, connection)));
                 }
@@ -305,6 +311,26 @@ impl Proxy {
         }
         Err(cause)
     }
+
+    /// Sends a request to one address, and once more if its connection breaks and that is harmless.
+    async fn send_to(
+        &self,
+        to: Upstream,
+        request: Request<RequestBody>,
+    ) -> Result<(Response<Incoming>, Option<PooledConnection>), SendError> {
+        let copy = RequestCopy::of(&request);
+        let attempt = attempt_with(copy.as_ref());
+        match (self.pool.send(to.clone(), request, attempt).await, copy) {
+            (Err(SendError::Broken { .. }), Some(copy)) => {
+                self.pool.send(to, copy.request(), Attempt::Last).await
+            }
+            (sent, _) => sent,
+        }
+    }
+}
+
+fn attempt_with(spare: Option<&RequestCopy>) -> Attempt {
+    spare.map_or(Attempt::Last, |_| Attempt::Repeatable)
 }
 
 /// gRPC servers need HTTP/2. gRPC-Web is made for those that lack it.
@@ -337,27 +363,5 @@ fn address_to(request: &mut Request<RequestBody>, to: &Upstream, hides_host: boo
     }
     if let Ok(uri) = Uri::from_parts(parts) {
         *request.uri_mut() = uri;
-    }
-}
-
-/// An idempotent request without a body, kept for a retry.
-struct Copy(Parts);
-
-impl Copy {
-    fn of(request: &Request<RequestBody>) -> Option<Self> {
-        let is_repeatable = request.method().is_idempotent() && request.body().is_end_stream();
-        let is_upgrade = request.headers().contains_key(header::UPGRADE);
-        if !is_repeatable || is_upgrade {
-            return None;
-        }
-        let mut copy = Request::new(());
-        *copy.method_mut() = request.method().clone();
-        *copy.uri_mut() = request.uri().clone();
-        *copy.headers_mut() = request.headers().clone();
-        Some(Self(copy.into_parts().0))
-    }
-
-    fn request(&self) -> Request<RequestBody> {
-        Request::from_parts(self.0.clone(), RequestBody::Whole(bytes::Bytes::new()))
     }
 }

@@ -99,3 +99,30 @@ async fn a_service_without_a_port_fails_at_once() {
         "it waited for a task"
     );
 }
+
+#[tokio::test]
+async fn no_request_fails_because_its_task_closes_an_idle_connection() {
+    for request in ["POST /", "PUT /", "GET /"] {
+        // It loses each race: it closes a connection when the second request arrives.
+        let task = serve(|mut stream| async move {
+            let mut received = Vec::new();
+            while !received.ends_with(b"\r\n\r\nx") {
+                received.push(stream.read_u8().await.unwrap());
+            }
+            let response = b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n";
+            stream.write_all(response).await.unwrap();
+            let _ = stream.read_u8().await;
+        });
+        let proxy = TestProxy::open(&[task.await], |_, _| {}).await;
+        let request = format!(
+            "{request} HTTP/1.1\r\nHost: {NAME}\r\nConnection: close\r\nContent-Length: 1\r\n\r\nx"
+        );
+        for _ in 0..2 {
+            let response = proxy.ask(&request).await;
+            assert!(
+                response.starts_with("HTTP/1.1 200"),
+                "{request}\n{response}"
+            );
+        }
+    }
+}

@@ -9,6 +9,7 @@ use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
 use hyper::client::conn::http2::{SendRequest, handshake};
 use hyper_util::rt::{TokioExecutor, TokioIo};
+use skep_middleware::table::Scheme;
 
 use super::*;
 
@@ -197,6 +198,15 @@ async fn a_post_is_sent_again_only_if_it_is_unprocessed_and_its_body_is_complete
 
 #[tokio::test]
 async fn a_websocket_is_passed_on() {
+    check_websocket(Scheme::Http).await;
+}
+
+#[tokio::test]
+async fn a_websocket_reaches_an_h2c_service_over_http_1() {
+    check_websocket(Scheme::H2c).await;
+}
+
+async fn check_websocket(scheme: Scheme) {
     let task = serve(|mut stream| async move {
         let mut head = vec![0; 4_096];
         let length = stream.read(&mut head).await.unwrap();
@@ -211,7 +221,8 @@ async fn a_websocket_is_passed_on() {
         let (mut read, mut write) = stream.split();
         let _ = tokio::io::copy(&mut read, &mut write).await;
     });
-    let proxy = TestProxy::open(&[task.await], |_, _| {}).await;
+    let set_scheme = |table: &mut Table, _| table.services.get_mut("a").unwrap().scheme = scheme;
+    let proxy = TestProxy::open(&[task.await], set_scheme).await;
     let mut stream = proxy.connect().await;
     let request = format!(
         "GET / HTTP/1.1\r\nHost: {NAME}\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n"
