@@ -214,7 +214,15 @@ async fn traffic(call: Call) -> Result<Response> {
             }
             call::ok(&backends)
         }
-        Ok(Err(skep_proxy::ControlError::Connect(..))) => call::ok(&json!({})),
+        // Only these errors prove that no proxy runs.
+        Ok(Err(skep_proxy::ControlError::Connect(_, error)))
+            if matches!(
+                error.kind(),
+                std::io::ErrorKind::NotFound | std::io::ErrorKind::ConnectionRefused
+            ) =>
+        {
+            call::ok(&json!({}))
+        }
         _ => Err(ApiError::unavailable("the reverse proxy does not answer")),
     }
 }

@@ -7,11 +7,15 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use skep_api::{Daemon, tunnel};
 use skep_manager::support::{is_dirty, is_down, is_live};
+use skep_manager::volumes::replicated::host;
 use skep_objects::capabilities::Capability;
 use skep_proxy::{TaskTraffic, Traffic};
-use skep_store::View;
+use skep_store::{Store, View};
+use tokio::time::Instant;
 
 const NODE_TIMEOUT: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 const CONCURRENT_NODES: usize = 32;
 
 /// By backend and task.
@@ -25,12 +29,33 @@ pub(super) struct Reading {
     /// The addresses of the tasks with the new spec, and of the others.
     new: BTreeSet<IpAddr>,
     old: BTreeSet<IpAddr>,
-    /// Every node that is up has answered.
-    pub is_complete: bool,
+    /// The host names of the nodes that are up, by their ids.
+    asked: BTreeMap<String, String>,
+}
+
+/// What was counted between two readings.
+#[derive(Debug, Default, PartialEq)]
+pub(super) struct Period {
+    pub new: TaskTraffic,
+    pub old: TaskTraffic,
+    /// The host names of the nodes whose requests are not all in these counts.
+    pub unread: BTreeSet<String>,
 }
 
 impl Reading {
-    pub async fn take(daemon: &Daemon, view: &View, id: &str) -> Self {
+    /// Asks again for a while if a node does not answer. After an election, they take a moment to connect to the leader.
+    pub async fn take(daemon: &Daemon, store: &Store, id: &str) -> Self {
+        let deadline = Instant::now() + RETRY_TIMEOUT;
+        loop {
+            let reading = Self::take_once(daemon, &store.view(), id).await;
+            if reading.nodes.len() == reading.asked.len() || Instant::now() >= deadline {
+                return reading;
+            }
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
+    }
+
+    async fn take_once(daemon: &Daemon, view: &View, id: &str) -> Self {
         let mut reading = Self::default();
         let Some(service) = view.service(id) else {
             return reading;
@@ -48,41 +73,51 @@ impl Reading {
         let nodes = view
             .nodes()
             .filter(|node| !is_down(node) && node.supports(Capability::Monitoring));
-        let asked = Vec::from_iter(nodes.map(|node| of_node(daemon, node.id.clone(), id)));
-        let count = asked.len();
+        reading.asked = nodes
+            .map(|node| (node.id.clone(), host(node).to_string()))
+            .collect();
+        let asked = Vec::from_iter(
+            reading
+                .asked
+                .keys()
+                .map(|node| of_node(daemon, node.clone(), id)),
+        );
         let mut answers = futures::stream::iter(asked).buffer_unordered(CONCURRENT_NODES);
         while let Some(answer) = answers.next().await {
             reading.nodes.extend(answer);
         }
-        reading.is_complete = reading.nodes.len() == count;
         reading
     }
 
-    /// The requests to the new and to the old tasks since `start`. `None` if no node has answered both times.
-    pub fn since(&self, start: &Self) -> Option<(TaskTraffic, TaskTraffic)> {
-        let mut sums = None;
-        for (node, counters) in &self.nodes {
-            let Some(earlier) = start.nodes.get(node) else {
+    /// The requests to the new and to the old tasks since `start`.
+    pub fn since(&self, start: &Self) -> Period {
+        let mut period = Period::default();
+        // A node that was up at only one of the two times has served requests too.
+        for (node, name) in BTreeMap::from_iter(start.asked.iter().chain(&self.asked)) {
+            let (Some(earlier), Some(counters)) = (start.nodes.get(node), self.nodes.get(node))
+            else {
+                period.unread.insert(name.clone());
                 continue;
             };
-            let (new, old): &mut (TaskTraffic, TaskTraffic) = sums.get_or_insert_default();
-            for (key, now) in counters {
+            for key in BTreeSet::from_iter(earlier.keys().chain(counters.keys())) {
                 let sum = match key.1.ip() {
-                    address if self.new.contains(&address) => &mut *new,
-                    address if self.old.contains(&address) => &mut *old,
+                    address if self.new.contains(&address) => &mut period.new,
+                    address if self.old.contains(&address) => &mut period.old,
                     _ => continue,
                 };
+                let now = counters.get(key).copied().unwrap_or_default();
+                let mut before = earlier.get(key).copied().unwrap_or_default();
                 // A restarted proxy counts from zero.
-                let before = earlier.get(key).filter(|before| {
-                    before.requests <= now.requests && before.errors <= now.errors
-                });
-                let before = before.copied().unwrap_or_default();
+                if now.requests < before.requests || now.errors < before.errors {
+                    period.unread.insert(name.clone());
+                    before = TaskTraffic::default();
+                }
                 sum.requests += now.requests - before.requests;
                 sum.errors += now.errors - before.errors;
                 sum.waiting += now.waiting;
             }
         }
-        sums
+        period
     }
 }
 
@@ -116,6 +151,7 @@ mod tests {
             ..Reading::default()
         };
         for &(node, host, errors, requests) in counted {
+            reading.asked.insert(node.to_owned(), node.to_owned());
             let counters = reading.nodes.entry(node.to_owned()).or_default();
             counters.insert(
                 ("web".to_owned(), address(host)),
@@ -144,7 +180,24 @@ mod tests {
             errors,
             waiting: 0,
         };
-        assert_eq!(end.since(&start), Some((traffic(4, 10), traffic(1, 37))));
-        assert_eq!(end.since(&Reading::default()), None);
+        let expected = Period {
+            new: traffic(4, 10),
+            old: traffic(1, 37),
+            unread: ["late".to_owned(), "restarted".to_owned()].into(),
+        };
+        assert_eq!(end.since(&start), expected);
+    }
+
+    #[test]
+    fn a_node_that_misses_the_last_reading_is_unread() {
+        let start = reading(&[("idle", 2, 0, 0), ("busy", 2, 0, 900)]);
+        let mut end = reading(&[("idle", 2, 0, 0)]);
+        assert_eq!(Vec::from_iter(end.since(&start).unread), ["busy"]);
+        end.asked.clone_from(&start.asked);
+        assert_eq!(Vec::from_iter(end.since(&start).unread), ["busy"]);
+        // Its proxy does not run.
+        end.nodes.insert("busy".to_owned(), Counters::new());
+        assert_eq!(Vec::from_iter(end.since(&start).unread), ["busy"]);
+        assert!(start.since(&start).unread.is_empty());
     }
 }

@@ -26,11 +26,6 @@ use tokio::task::{AbortHandle, JoinSet};
 use self::counters::Reading;
 use crate::inputs;
 
-/// After an election, the nodes take a moment to connect to the leader.
-const RETRY_DELAY: Duration = Duration::from_secs(1);
-/// How often the first reading is repeated for nodes that are up, but have not answered.
-const MAX_RETRIES: u32 = 10;
-
 #[derive(Debug)]
 pub(super) struct Canaries(pub Arc<dyn Program>);
 
@@ -103,28 +98,19 @@ async fn judge(
     period: Duration,
 ) -> Result<(), ServiceError> {
     let daemon = program.daemon().map_err(|error| error.message)?;
-    // If no node answers, that must not pass for a lack of traffic.
-    let (new, old) = loop {
-        let mut start = Reading::take(&daemon, &store.view(), &id).await;
-        for _ in 0..MAX_RETRIES {
-            if start.is_complete {
-                break;
-            }
-            tokio::time::sleep(RETRY_DELAY).await;
-            start = Reading::take(&daemon, &store.view(), &id).await;
-        }
+    let mut start = Reading::take(&daemon, &store, &id).await;
+    let mut periods = 0;
+    let verdict = loop {
         tokio::time::sleep(period).await;
-        if let Some(traffic) = Reading::take(&daemon, &store.view(), &id)
-            .await
-            .since(&start)
-        {
-            break traffic;
+        periods += 1;
+        let end = Reading::take(&daemon, &store, &id).await;
+        if let Some(verdict) = verdict::after(&end.since(&start), periods) {
+            break verdict;
         }
+        start = end;
     };
     let conclude = |tx: &mut Tx| match tx.service(&id).cloned() {
-        Some(service) if stored(tx, &id) == Some(canary) => {
-            Canary::set(tx, &service, verdict::of(new, old))
-        }
+        Some(service) if stored(tx, &id) == Some(canary) => Canary::set(tx, &service, verdict),
         _ => Ok(()),
     };
     Ok(store.update(conclude).await?)

@@ -1,7 +1,10 @@
 //! Decides whether a canary has clearly more errors than the old tasks.
 
 use skep_manager::support::CanaryState;
+use skep_objects::problems::list;
 use skep_proxy::TaskTraffic;
+
+use super::counters::Period;
 
 /// The highest chance with which a version that is as good as the old one fails.
 const FALSE_ALARM_CHANCE: f64 = 0.01;
@@ -10,8 +13,22 @@ const MIN_ERRORS: u64 = 5;
 const MIN_RATE_DIFFERENCE: f64 = 0.01;
 /// With fewer requests on either side, a pass says too little about the new version.
 const ENOUGH_REQUESTS: u64 = 20;
+/// A canary fails if so many periods in a row could not be read.
+const MAX_PERIODS: u32 = 3;
 
-pub(super) fn of(new: TaskTraffic, old: TaskTraffic) -> CanaryState {
+/// The verdict after the period with this number, or `None` if another is needed. A part of the traffic can prove that a
+/// canary is worse, but not that it is good.
+pub(super) fn after(period: &Period, number: u32) -> Option<CanaryState> {
+    let verdict = of(period.new, period.old);
+    if period.unread.is_empty() || matches!(verdict, CanaryState::Failed(_)) {
+        return Some(verdict);
+    }
+    let nodes = list(period.unread.iter().map(String::as_str));
+    let reason = format!("its requests could not be read from the reverse proxy on {nodes}");
+    (number >= MAX_PERIODS).then_some(CanaryState::Failed(reason))
+}
+
+fn of(new: TaskTraffic, old: TaskTraffic) -> CanaryState {
     let counts = format!(
         "{} of its {} requests failed, and {} of {} to the old tasks",
         new.errors, new.requests, old.errors, old.requests
@@ -114,6 +131,19 @@ mod tests {
                 assert!(failed >= RUNS * 99 / 100, "{failed} beside {old_tasks}");
             }
         }
+    }
+
+    #[test]
+    fn a_canary_whose_traffic_was_not_read_never_passes() {
+        let mut period = Period::default();
+        assert!(matches!(after(&period, 1), Some(CanaryState::Passed(_))));
+        period.unread.insert("busy".to_owned());
+        assert_eq!(after(&period, 1), None);
+        let last = after(&period, MAX_PERIODS);
+        assert!(matches!(last, Some(CanaryState::Failed(reason)) if reason.ends_with("on busy")));
+        period.new.requests = 50;
+        period.new.errors = 50;
+        assert!(matches!(after(&period, 1), Some(CanaryState::Failed(_))));
     }
 
     #[test]
