@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use skep_netlink::nft::NftSocket;
-use skep_netlink::route::RouteSocket;
+use skep_netlink::route::{Keep, RouteSocket};
 use skep_netlink::{Cidr, Netns};
 
 use crate::error::NetError;
@@ -24,11 +24,13 @@ pub(crate) struct HostNamespace {
 impl HostNamespace {
     /// Opens the calling thread's namespace.
     pub fn open(instance: &str) -> Result<Self, NetError> {
+        let mut route = RouteSocket::open().map_err(NetError::netlink("open rtnetlink socket"))?;
+        route.keep(Keep::AllRouting);
         Ok(Self {
             netns: Netns::current()?,
             instance: instance.to_owned(),
             has_ipv6: Path::new("/proc/sys/net/ipv6").exists(),
-            route: RouteSocket::open().map_err(NetError::netlink("open rtnetlink socket"))?,
+            route,
             nft: NftSocket::open_checked().map_err(NetError::netlink("open nf_tables socket"))?,
             stale: Vec::new(),
         })

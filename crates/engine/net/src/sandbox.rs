@@ -5,7 +5,7 @@ use std::path::Path;
 
 use skep_netlink::Netns;
 use skep_netlink::nft::NftSocket;
-use skep_netlink::route::RouteSocket;
+use skep_netlink::route::{Keep, RouteSocket};
 
 use crate::dns::DnsServer;
 use crate::error::NetError;
@@ -53,6 +53,8 @@ impl Sandbox {
                 (netns, sockets, true)
             }
         };
+        // The main table is the container's to change, as a VPN client does.
+        route.keep(Keep::PolicyRouting);
         let up = route.set_up(LOOPBACK, true);
         up.map_err(NetError::netlink("set loopback up"))?;
         let failed = NetError::netlink("look for service addresses");

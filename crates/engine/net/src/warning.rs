@@ -45,6 +45,10 @@ pub enum Warning {
     UdpFlowsFull { container_id: String },
     /// A load balancer's set of clients and their tasks was full in the last hour.
     AddressPairsFull { network_id: String },
+    /// Routing rules or routes were gone in the last hour.
+    RoutingRestored { what: Vec<String> },
+    /// They are gone, and cannot be added again.
+    RoutingLost { what: Vec<String> },
 }
 
 impl fmt::Display for Warning {
@@ -82,6 +86,16 @@ impl fmt::Display for Warning {
             Warning::UdpFlowsFull { container_id } => write!(
                 f,
                 "the UDP flow table of container {container_id} was full in the last hour: new clients of its published ports may get no answer until its service has more replicas"
+            ),
+            Warning::RoutingRestored { what } => write!(
+                f,
+                "another program removed routing that skep needs in the last hour, and skep has restored it: {}",
+                what.join(", ")
+            ),
+            Warning::RoutingLost { what } => write!(
+                f,
+                "routing that skep needs is gone and cannot be restored, so services may be unreachable: {}",
+                what.join(", ")
             ),
             Warning::AddressPairsFull { network_id } => write!(
                 f,

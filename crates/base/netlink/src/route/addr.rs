@@ -52,7 +52,21 @@ fn broadcast(cidr: Cidr) -> Option<IpAddr> {
 impl RouteSocket {
     /// Adds an address to a link; it is not an error if the link already has it.
     pub fn add_address(&mut self, index: u32, cidr: Cidr) -> Result<(), NetlinkError> {
-        self.add_in_scope(index, cidr, SCOPE_UNIVERSE)
+        self.add_in_scope(index, cidr, SCOPE_UNIVERSE)?;
+        self.kept.add_address(Address { index, cidr });
+        Ok(())
+    }
+
+    /// Fails if the link has the address.
+    pub(super) fn create_address(&mut self, address: &Address) -> Result<(), NetlinkError> {
+        let flags = flag::CREATE | flag::EXCL;
+        self.request(message(
+            NEWADDR,
+            flags,
+            address.index,
+            address.cidr,
+            SCOPE_UNIVERSE,
+        ))
     }
 
     /// The same for an IPv4 address that is never the source of packets to other hosts.
@@ -75,6 +89,7 @@ impl RouteSocket {
 
     /// Removes an address from a link; it is not an error if the link does not have it.
     pub fn delete_address(&mut self, index: u32, cidr: Cidr) -> Result<(), NetlinkError> {
+        self.kept.remove_address(&Address { index, cidr });
         match self.request(message(DELADDR, 0, index, cidr, SCOPE_UNIVERSE)) {
             Err(e) if e.missing() => Ok(()),
             other => other,

@@ -1,6 +1,7 @@
 //! rtnetlink: links, addresses, routes, rules and neighbours.
 
 mod addr;
+mod kept;
 mod link;
 mod link_kind;
 mod neigh;
@@ -9,13 +10,16 @@ mod policy;
 mod routes;
 #[cfg(test)]
 mod tests;
+mod watch;
 
+pub use kept::{Keep, Missing};
 pub use link::{InterfaceStats, Link};
 pub use link_kind::{LinkKind, Vxlan};
 pub use neigh::{FdbEntry, Neighbour};
 pub use new_link::{BridgePort, NewLink};
 pub use policy::{Rule, Selector};
 pub use routes::Route;
+pub use watch::RouteWatch;
 
 use super::{Message, NetlinkError, Socket, Subsystem};
 
@@ -23,6 +27,7 @@ use super::{Message, NetlinkError, Socket, Subsystem};
 #[derive(Debug)]
 pub struct RouteSocket {
     socket: Socket,
+    kept: kept::Kept,
 }
 
 impl RouteSocket {
@@ -30,6 +35,7 @@ impl RouteSocket {
     pub fn open() -> Result<Self, NetlinkError> {
         Ok(Self {
             socket: Socket::open(Subsystem::Route)?,
+            kept: kept::Kept::default(),
         })
     }
 

@@ -7,7 +7,7 @@ use crate::NetlinkError;
 use crate::wire::{Message, flag};
 
 const NEWRULE: u16 = 32;
-const DELRULE: u16 = 33;
+pub(super) const DELRULE: u16 = 33;
 // FRA_*
 const SOURCE: u16 = 2;
 const PRIORITY: u16 = 6;
@@ -54,6 +54,15 @@ fn message(kind: u16, flags: u16, v4: bool, source_prefix: u8, table: u32) -> Me
 impl RouteSocket {
     /// Adds a policy rule; an existing rule is not an error.
     pub fn add_rule(&mut self, rule: &Rule) -> Result<(), NetlinkError> {
+        match self.create_rule(rule) {
+            Err(error) if !error.exists() => return Err(error),
+            _ => self.kept.add_rule(rule),
+        }
+        Ok(())
+    }
+
+    /// Fails if the rule exists.
+    pub(super) fn create_rule(&mut self, rule: &Rule) -> Result<(), NetlinkError> {
         let prefix = match rule.selector {
             Selector::Source(_) => 32,
             Selector::Mark { .. } | Selector::User(_) => 0,
@@ -70,14 +79,12 @@ impl RouteSocket {
             Selector::Source(address) => m.put_ip(SOURCE, address.into()),
             Selector::User(uid) => m.put(UID_RANGE, [uid.to_ne_bytes(); 2].as_flattened()),
         }
-        match self.request(m) {
-            Err(e) if e.exists() => Ok(()),
-            other => other,
-        }
+        self.request(m)
     }
 
     /// Removes all IPv4 policy rules that lead to a table.
     pub fn delete_rules_to(&mut self, table: u32) -> Result<(), NetlinkError> {
+        self.kept.remove_rules_to(table);
         // Each request removes the first rule that matches.
         loop {
             match self.request(message(DELRULE, 0, true, 0, table)) {

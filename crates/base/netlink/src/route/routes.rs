@@ -8,7 +8,7 @@ use crate::wire::{Message, flag};
 use crate::{NetlinkError, Reply};
 
 const NEWROUTE: u16 = 24;
-const DELROUTE: u16 = 25;
+pub(super) const DELROUTE: u16 = 25;
 const GETROUTE: u16 = 26;
 // RTA_*
 const DST: u16 = 1;
@@ -165,11 +165,19 @@ impl Route {
 impl RouteSocket {
     /// Sets a route, replacing one to the same destination.
     pub fn set_route(&mut self, route: &Route) -> Result<(), NetlinkError> {
-        self.request(route.message(NEWROUTE, flag::CREATE | flag::REPLACE))
+        self.request(route.message(NEWROUTE, flag::CREATE | flag::REPLACE))?;
+        self.kept.set_route(route);
+        Ok(())
+    }
+
+    /// Fails if there is a route to the same destination.
+    pub(super) fn create_route(&mut self, route: &Route) -> Result<(), NetlinkError> {
+        self.request(route.message(NEWROUTE, flag::CREATE | flag::EXCL))
     }
 
     /// Removes a route; a missing route is not an error.
     pub fn delete_route(&mut self, route: &Route) -> Result<(), NetlinkError> {
+        self.kept.remove_route(route);
         match self.request(route.message(DELROUTE, 0)) {
             Err(e) if e.missing() => Ok(()),
             other => other,

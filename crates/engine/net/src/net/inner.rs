@@ -8,14 +8,16 @@ use std::time::Instant;
 use parking_lot::{Mutex, MutexGuard};
 use skep_files::FileError;
 use skep_netlink::nft::NftWatch;
+use skep_netlink::route::RouteWatch;
 use skep_netlink::{Cidr, Netns, sysctl};
 use tokio::runtime::Handle;
+use tokio_util::task::AbortOnDropHandle;
 
 use super::firewall_watch::FirewallWatch;
 use super::firewalld_watch::FirewalldWatch;
 use super::key_rotation::KeyRotation;
 use super::retry::Retry;
-use super::sweep;
+use super::{routing_watch, sweep};
 use crate::bridge::{BridgeSpec, device};
 use crate::config::NetConfig;
 use crate::containers::Containers;
@@ -44,6 +46,7 @@ pub(super) struct Inner {
     _firewall_watch: FirewallWatch,
     _firewalld_watch: FirewalldWatch,
     _key_rotation: KeyRotation,
+    _routing_watch: AbortOnDropHandle<()>,
     retry: Retry,
 }
 
@@ -73,6 +76,7 @@ impl Inner {
         let failed = || NetError::netlink("open nf_tables socket");
         let own_port = host.nft.port().map_err(failed())?;
         let watch = NftWatch::open(own_port).map_err(failed())?;
+        let routes = RouteWatch::open().map_err(NetError::netlink("open rtnetlink socket"))?;
         let netns = host.netns.clone();
         let local = LocalNetworks::open(config, &mut host, &runtime)?;
         let tables = local.rules.table(true).name.clone();
@@ -90,6 +94,7 @@ impl Inner {
             containers: Containers::default(),
             local,
             swarm,
+            routing_losses: Default::default(),
             dns: DnsStarter {
                 directory: Arc::default(),
                 forwarder: Arc::new(forwarder),
@@ -105,6 +110,7 @@ impl Inner {
             _firewall_watch: FirewallWatch::spawn(inner.clone(), &runtime, watch, own_port, tables),
             _firewalld_watch: FirewalldWatch::spawn(inner.clone(), &runtime),
             _key_rotation: KeyRotation::spawn(inner.clone(), &runtime),
+            _routing_watch: routing_watch::spawn(inner.clone(), &runtime, routes),
             retry: Retry::spawn(inner.clone(), retry_needed, &runtime),
         }))
     }

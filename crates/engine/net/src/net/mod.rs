@@ -5,6 +5,7 @@ mod firewalld_watch;
 mod inner;
 mod key_rotation;
 mod retry;
+mod routing_watch;
 mod swarm_tunnel;
 mod sweep;
 

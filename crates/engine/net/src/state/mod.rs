@@ -1,6 +1,7 @@
 //! What the daemon knows of the kernel's network, in parts, and the operations that reach several of them.
 
 mod networks;
+mod routing;
 mod tunnel;
 
 use std::collections::BTreeSet;
@@ -9,6 +10,7 @@ use std::time::Instant;
 use skep_netlink::nft::{Family, Table};
 use skep_objects::skep_v1::{EndpointsMessage, TunnelPlan};
 
+use self::routing::RoutingLosses;
 use crate::containers::Containers;
 use crate::dns::{DnsSpec, DnsStarter};
 use crate::endpoint::{AttachedEndpoint, Endpoint, EndpointSpec};
@@ -28,6 +30,7 @@ pub(crate) struct State {
     pub local: LocalNetworks,
     pub swarm: SwarmNetworks,
     pub dns: DnsStarter,
+    pub routing_losses: RoutingLosses,
 }
 
 impl State {
@@ -44,6 +47,7 @@ impl State {
     pub fn warnings(&mut self) -> BTreeSet<Warning> {
         let mut warnings = self.local.warnings.clone();
         warnings.extend(self.swarm.warnings());
+        warnings.extend(self.routing_losses.warnings());
         for (id, sandbox) in &mut self.containers.sandboxes {
             if sandbox.mesh.has_overflowed(&mut sandbox.nft) {
                 let container_id = id.clone();

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 
 use skep_netlink::Cidr;
+use skep_netlink::route::Keep;
 use skep_objects::skep_v1::{TaskEndpoint, TunnelMode, TunnelPlan};
 
 use super::ipsec::over_ipsec;
@@ -69,7 +70,9 @@ impl SwarmNetworks {
                 WireGuard::open(host, &self.tunnel_process, &self.node_key, &swarm, pin)?
             }
         };
-        self.wireguard.insert(wireguard).configure(setup)
+        let wireguard = self.wireguard.insert(wireguard);
+        wireguard.route.keep(Keep::AllRouting);
+        wireguard.configure(setup)
     }
 
     /// The same for a change of a network's table, on which the peers of an encrypted swarm do not depend.

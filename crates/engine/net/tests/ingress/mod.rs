@@ -4,6 +4,7 @@ mod added_subnet;
 mod client_ports;
 mod dockerd;
 mod late_answers;
+mod lost_routing;
 mod mtu;
 mod node;
 mod shared_subnet;

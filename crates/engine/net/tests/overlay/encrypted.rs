@@ -33,6 +33,21 @@ fn shows(heap: &[u8], text: &str) -> bool {
 }
 
 #[test]
+fn the_routes_of_the_tunnel_are_restored() {
+    on_host(|dir| {
+        let (mut swarm, [a, b]) = encrypted(dir);
+        swarm.node_keys("n1");
+        swarm.apply();
+        let _server = Server::tcp(&b, "0.0.0.0:80", "b");
+        let net = &swarm.nodes[0].net;
+        Namespace::at(&net.netns_path("tunnel")).run(|| shell("ip -6 route flush proto static"));
+        let is_named = || format!("{:?}", net.warnings()).contains("in the tunnel");
+        assert!(crate::support::after_a_check(&true, is_named));
+        assert_eq!(ask(&a, "10.0.1.4:80"), "b 10.0.1.3");
+    });
+}
+
+#[test]
 fn an_encrypted_network_is_unreadable_between_hosts() {
     on_host(|dir| {
         let (mut swarm, [a, b]) = encrypted(dir);

@@ -113,8 +113,17 @@ pub fn shell(line: &str) -> String {
 }
 
 /// Waits for what ought to happen at once by itself. Returns what was seen last.
-pub fn soon<T: PartialEq>(expect: &T, mut look: impl FnMut() -> T) -> T {
-    let end = Instant::now() + ANSWER_TIMEOUT;
+pub fn soon<T: PartialEq>(expect: &T, look: impl FnMut() -> T) -> T {
+    within(ANSWER_TIMEOUT, expect, look)
+}
+
+/// The same for what only the daemon's regular check finds.
+pub fn after_a_check<T: PartialEq>(expect: &T, look: impl FnMut() -> T) -> T {
+    within(Duration::from_secs(60), expect, look)
+}
+
+fn within<T: PartialEq>(timeout: Duration, expect: &T, mut look: impl FnMut() -> T) -> T {
+    let end = Instant::now() + timeout;
     loop {
         let seen = look();
         if seen == *expect || Instant::now() > end {
