@@ -5,6 +5,7 @@ mod confinement;
 mod deployer;
 mod elections;
 mod followed_images;
+mod lost_images;
 mod previews;
 mod pushes;
 mod sops;

@@ -10,9 +10,9 @@ use skep_image::{Images, LastCopy};
 use skep_node::SwarmNode;
 use skep_objects::copied_files;
 use skep_objects::reference::Reference;
-use skep_objects::swarmkit::Service;
 use skep_objects::swarmkit::node_spec::Availability;
 use skep_objects::swarmkit::node_status::State;
+use skep_objects::swarmkit::{Node, Service};
 use skep_store::{Event, Object, Watch};
 use skep_supervisor::{Degradation, StatusHandle};
 
@@ -33,7 +33,7 @@ pub async fn replicate_built_images(
     loop {
         tokio::select! {
             _ = changes.changed() => {}
-            () = new_service_image(store) => {}
+            () = new_image_or_node(store) => {}
             () = tokio::time::sleep(CHECK_INTERVAL) => {}
         }
         tokio::time::sleep(REPLICATION_DELAY).await;
@@ -50,8 +50,8 @@ pub async fn replicate_built_images(
     }
 }
 
-/// Waits until a service is created or gets another image.
-async fn new_service_image(store: Option<Watch>) {
+/// Waits until a service is created or gets another image, or until a node begins to run tasks.
+async fn new_image_or_node(store: Option<Watch>) {
     fn image(service: &Service) -> Option<Vec<String>> {
         Some(copied_files::images(service.spec.as_ref()?.container_spec()?).collect())
     }
@@ -64,6 +64,10 @@ async fn new_service_image(store: Option<Watch>) {
                 old: Object::Service(old),
                 new: Object::Service(new),
             } if image(old) == image(new) => {}
+            Event::Updated {
+                old: Object::Node(old),
+                new: Object::Node(new),
+            } if runs_tasks(new) && !runs_tasks(old) => return,
             _ if matches!(event.object(), Some(Object::Service(_))) => return,
             _ => {}
         }
@@ -111,14 +115,16 @@ fn others(node: &SwarmNode) -> Vec<String> {
         return Vec::new();
     };
     let own = node.node_id();
-    let others = view.nodes().filter(|other| {
-        let state = other.status.as_ref().map(|status| status.state());
-        let availability = other.spec.as_ref().map(|spec| spec.availability());
-        Some(&other.id) != own.as_ref()
-            && state == Some(State::Ready)
-            && availability == Some(Availability::Active)
-    });
+    let others = view
+        .nodes()
+        .filter(|other| Some(&other.id) != own.as_ref() && runs_tasks(other));
     others.map(|other| other.id.clone()).collect()
+}
+
+fn runs_tasks(node: &Node) -> bool {
+    let state = node.status.as_ref().map(|status| status.state());
+    let availability = node.spec.as_ref().map(|spec| spec.availability());
+    state == Some(State::Ready) && availability == Some(Availability::Active)
 }
 
 /// Has a node pull an image for tasks. `auth` is the header `X-Registry-Auth`.

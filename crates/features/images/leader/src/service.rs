@@ -1,8 +1,9 @@
 //! Plugs the feature into the manager.
 
+use skep_api::{ImagePresence, LocateImage};
 use skep_async_trait::async_trait;
-use skep_manager::support::LeaderPart;
-use skep_manager::{Diagnostics, LeaderService, ReadHooks, Sessions, Term, WriteHooks};
+use skep_manager::support::{LeaderPart, is_down};
+use skep_manager::{Diagnostics, LeaderService, ReadHooks, Sessions, Term, WriteHooks, is_dockerd};
 use skep_rpc::skep_v1::images_server::ImagesServer as ImagesGrpc;
 use skep_store::records::{Record as _, UnreadableRecord};
 use skep_store::{Store, View};
@@ -32,6 +33,21 @@ impl ImagesLeader {
         };
         parts.heard_all().await;
         !parts.holders().has_other(node, &[part], Instant::now())
+    }
+}
+
+impl LocateImage for ImagesLeader {
+    fn presence(&self, digest: &str) -> ImagePresence {
+        let (Ok(parts), Some(part)) = (self.0.get(), part_of(digest)) else {
+            return ImagePresence::Unknown;
+        };
+        let view = parts.store.view();
+        let nodes = view
+            .nodes()
+            .filter(|node| !is_down(node) && !is_dockerd(node));
+        parts
+            .holders()
+            .presence(&part, nodes.map(|node| node.id.as_str()))
     }
 }
 

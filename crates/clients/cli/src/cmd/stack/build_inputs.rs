@@ -1,4 +1,4 @@
-//! Finds the builds of a commit whose inputs have changed.
+//! Finds the builds of a commit whose inputs have changed, or whose images are lost.
 //!
 //! The build cache cannot decide that: a leader that has never built an image gives the same inputs a new digest, which would restart its tasks.
 
@@ -12,6 +12,7 @@ use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 use skep_objects::BUILD_INPUTS_LABEL;
 
+use super::git_deployment::GitDeployment;
 use super::services::{find, runs_image};
 use crate::cmd::objects::text;
 use crate::compose::{Build, Stack};
@@ -28,9 +29,11 @@ pub(super) fn needed_builds(
     builds: &[Build],
     stack: &mut Stack,
     running: &[Value],
-    always_builds: bool,
+    git: &GitDeployment,
 ) -> Result<Vec<Build>, CliError> {
     let steps = in_order(builds);
+    let has_build = |service: &&Value| !git.without_build.contains(text(service, "/Spec/Name"));
+    let running = Vec::from_iter(running.iter().filter(has_build).cloned());
     let mut hashes: Vec<Option<String>> = Vec::new();
     // For each needed step, whether it is needed only as a base.
     let mut needed = BTreeMap::new();
@@ -44,8 +47,8 @@ pub(super) fn needed_builds(
         };
         let is_current = hash
             .as_ref()
-            .is_some_and(|hash| label_services(stack, running, &build.image, hash));
-        if always_builds || !is_current {
+            .is_some_and(|hash| label_services(stack, &running, &build.image, hash));
+        if git.always_builds || !is_current {
             needed.insert(position, false);
         }
         hashes.push(hash);

@@ -125,7 +125,7 @@ pub(super) async fn deploy_files(
     if let Some(git) = git {
         git_deployment::check(&stack, dialect)?;
         files = dialect.is_project().then_some(Files::Copy);
-        builds = needed_builds(&builds, &mut stack, &running, git.always_builds)?;
+        builds = needed_builds(&builds, &mut stack, &running, git)?;
         if !git.source.prune {
             git_deployment::left_services(&stack, &running)
                 .iter()

@@ -1,5 +1,6 @@
 //! The deployment of one commit, which the leader runs in its checkout. It is `stack deploy --build --atomic` with a few more rules.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -27,6 +28,9 @@ pub struct GitDeployment {
     pub sync: u64,
     /// After `stack deploy --git`, it builds also what has not changed.
     pub always_builds: bool,
+    /// The services whose build no node has.
+    #[serde(default)]
+    pub without_build: BTreeSet<String>,
     pub age_key: String,
 }
 

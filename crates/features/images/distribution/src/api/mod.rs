@@ -13,7 +13,7 @@ mod registry;
 mod resolve;
 mod unresolved;
 
-use skep_api::{Call, ChangeKind, Feature, Result, Role, Route, ServiceChange, Setup};
+use skep_api::{Call, ChangeKind, Feature, ImageIndex, Result, Role, Route, ServiceChange, Setup};
 use skep_async_trait::async_trait;
 use skep_images_leader::ImagesLeader;
 use skep_objects::capabilities::Capability;
@@ -55,6 +55,7 @@ impl Feature for ImagesFeature {
     fn register(&self, setup: &mut Setup) {
         let holders = ImagesLeader::default();
         setup.add_leader(holders.clone());
+        setup.add_state(ImageIndex(Box::new(holders.clone())));
         setup.add_leader(pending::PendingLookups(setup.program.clone()));
         setup.add_leader(SecondCopies {
             program: setup.program.clone(),

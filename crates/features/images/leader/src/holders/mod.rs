@@ -8,6 +8,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use skep_api::ImagePresence;
 use skep_objects::skep_v1::ImageTag;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -142,6 +143,23 @@ impl Holders {
     pub fn is_served(&self, part: &Part) -> bool {
         let mut holders = self.holders.get(part).into_iter().flatten();
         holders.any(|holder| self.address(holder).is_some())
+    }
+
+    /// Whether any node has a part. It is lost only if all of `nodes` have said that they lack it.
+    pub fn presence<'a>(
+        &self,
+        part: &Part,
+        mut nodes: impl Iterator<Item = &'a str>,
+    ) -> ImagePresence {
+        let connected = |id: &str| self.nodes.get(id).filter(|node| !node.ended.is_cancelled());
+        let mut holders = self.holders.get(part).into_iter().flatten();
+        if holders.any(|holder| connected(holder).is_some()) {
+            ImagePresence::Present
+        } else if nodes.all(|id| connected(id).is_some_and(|node| node.parts.len() < MAX_PARTS)) {
+            ImagePresence::Lost
+        } else {
+            ImagePresence::Unknown
+        }
     }
 
     /// Whether a node may have more parts than are tracked.

@@ -134,3 +134,15 @@ fn what_a_node_no_longer_has_is_forgotten() {
     swarm.holders.tidy(swarm.now);
     assert!(swarm.holders.transfers.is_empty());
 }
+
+#[test]
+fn a_part_is_lost_only_if_every_node_has_said_that_it_lacks_it() {
+    let mut swarm = Swarm::of(2);
+    swarm.has("n2", LAYER);
+    let presence = |nodes: &[&str]| swarm.holders.presence(&LAYER, nodes.iter().copied());
+    assert_eq!(presence(&["n1", "n2", "silent"]), ImagePresence::Present);
+    swarm.sessions["n2"].cancel();
+    assert_eq!(presence(&["n1", "n2"]), ImagePresence::Unknown);
+    assert_eq!(presence(&["n1", "silent"]), ImagePresence::Unknown);
+    assert_eq!(presence(&["n1"]), ImagePresence::Lost);
+}

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::repository::GitError;
 use super::sandbox::Sandbox;
 use super::shared::{Shared, Signals};
-use super::{checkout, http_check};
+use super::{checkout, http_check, lost_images};
 use crate::keys::StackKey;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
@@ -250,6 +250,7 @@ impl<'a> Follower<'a> {
             commit.author,
             commit.subject
         ));
+        let without_build = lost_images::services_without_build(self.shared, self.stack).await;
         let key = record_of::<StackKey>(&self.shared.store.view(), self.stack)
             .map_err(|error| GitError::Failed(error.to_string()))?;
         let deployment = GitDeployment {
@@ -258,6 +259,7 @@ impl<'a> Follower<'a> {
             commit: commit.clone(),
             sync: git.sync,
             always_builds: git.is_newly_connected(),
+            without_build,
             age_key: key.map(|key| key.0).unwrap_or_default(),
         };
         let client = self
@@ -343,7 +345,8 @@ fn last_build(log: &[String]) -> Vec<String> {
     lines.map(|line| log[line].clone()).collect()
 }
 
-fn active(view: &View, stack: &str) -> Option<GitStack> {
+/// `None` if the stack is paused, or follows no branch.
+pub(super) fn active(view: &View, stack: &str) -> Option<GitStack> {
     let is_paused = Pause::exists(view, &record_name::<Pause>(stack));
     record_of(view, stack).ok().flatten().filter(|_| !is_paused)
 }

@@ -17,6 +17,7 @@ use skep_store::Event;
 use skep_store::records::Record as _;
 
 use super::follower::Follower;
+use super::lost_images;
 use super::repository::Repository;
 use super::shared::{Shared, Signals};
 
@@ -55,6 +56,7 @@ impl Followers {
             running.extend(self.start(git.stack, START_DELAY * index));
         }
         drop(view);
+        let mut repair = std::pin::pin!(lost_images::repair(&self.shared));
         loop {
             tokio::select! {
                 event = watch.recv() => {
@@ -74,6 +76,7 @@ impl Followers {
                     }
                 }
                 Some(()) = running.next() => {}
+                never = &mut repair => match never {},
             }
         }
     }

@@ -5,6 +5,7 @@ mod checkout;
 mod follower;
 mod followers;
 mod http_check;
+mod lost_images;
 mod repository;
 mod sandbox;
 mod sandbox_process;
