@@ -65,3 +65,36 @@ fn a_removed_node_loses_access_and_a_node_that_leaves_keeps_nothing() {
     skep(swarm.host(3), "swarm init");
     assert!(!skep(swarm.host(3), "node inspect --pretty self").contains("Encrypted"));
 }
+
+#[test]
+fn a_node_whose_tunnel_cannot_be_opened_does_not_join() {
+    let swarm = Swarm::start(1, "--encrypt --data-path-port 5000");
+    let host = swarm.host(3);
+    let netns = skep_net::Netns::recover(&host.namespace).unwrap().unwrap();
+    let holder = netns
+        .run(|| std::net::UdpSocket::bind("0.0.0.0:5001"))
+        .unwrap()
+        .unwrap();
+    for role in ["worker", "manager"] {
+        // Through a follower.
+        let token = skep(swarm.manager(), &format!("swarm join-token -q {role}"));
+        let join = format!(
+            "swarm join --token {token} {}:2377",
+            swarm.manager().address
+        );
+        let refusal = command_line::docker(host, &join).refused();
+        assert!(refusal.contains(":5001/udp"), "{refusal}");
+        assert_eq!(
+            docker(host, "info -f {{.Swarm.LocalNodeState}}"),
+            "inactive"
+        );
+    }
+    assert_eq!(
+        docker(swarm.manager(), "node ls -q").lines().count(),
+        MANAGERS
+    );
+    assert!(!host.exec_root().join("netns/tunnel").exists());
+    drop(holder);
+    swarm.join(3, "worker");
+    swarm.await_path(3, 0, PathState::Direct);
+}

@@ -191,6 +191,19 @@ fn the_swarm_finds_the_mtu_of_its_narrowest_path() {
 }
 
 #[test]
+fn a_path_that_becomes_narrower_heals_while_nobody_looks() {
+    let mut swarm = Swarm::start(1, "--encrypt");
+    let router = swarm.add_router(1, Nat::KeepsPorts, &[3]);
+    swarm.join(3, "worker");
+    swarm.deploy_web(0);
+    swarm.assert_connected(&[0, 3]);
+    let fetch = swarm.fetcher(3, 0);
+    router.drop_large_packets(swarm.host(3), 1400);
+    eventually("large packets pass again", fetch);
+    assert_eq!(swarm.status().mtu, 1258);
+}
+
+#[test]
 fn a_relayed_node_is_no_synchronous_standby() {
     let mut swarm = Swarm::start(2, "--encrypt");
     swarm.add_router(1, Nat::RandomPorts, &[3]);

@@ -6,6 +6,7 @@ use skep_store::View;
 use skep_store::records::{Json, NamedRecord, Record, UnreadableRecord};
 
 const NAME: &str = "encryption";
+const DEFAULT_DATA_PATH_PORT: u16 = 4789;
 
 /// Why dockerd and earlier releases are refused.
 pub(crate) const UNSUPPORTED_NODE: &str =
@@ -70,4 +71,13 @@ impl EncryptionStage {
             Self::On | Self::TestingPlain => TunnelMode::Only,
         }
     }
+}
+
+/// The tunnel uses the port after this one.
+pub(crate) fn data_path_port(view: &View) -> u16 {
+    let port = view
+        .the_cluster()
+        .and_then(|cluster| u16::try_from(cluster.vxlanudp_port).ok());
+    port.filter(|port| *port != 0)
+        .unwrap_or(DEFAULT_DATA_PATH_PORT)
 }

@@ -1,6 +1,7 @@
 //! The interface through which the node configures the host's engine.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,6 +24,10 @@ pub trait SwarmHost: Send + Sync + 'static {
     async fn set_swarm(&self, swarm: Option<SwarmInfo>) -> Result<(), EngineError>;
     /// Whether an interface belongs to a network of this engine: other hosts cannot reach it.
     fn is_own_interface(&self, name: &str) -> bool;
+    /// Opens the tunnel of an encrypted swarm, and closes it again. An error says why that is not possible.
+    async fn try_tunnel(&self, _data_path_addr: IpAddr, _port: u16) -> Result<(), String> {
+        Ok(())
+    }
     /// The parts of networking that work only with limitations.
     async fn network_warnings(&self) -> Vec<String> {
         Vec::new()
@@ -92,6 +97,13 @@ impl SwarmHost for EngineHost {
             || ["br-", "veth", "ing-", "wg-", "vx-", "sk"]
                 .iter()
                 .any(|prefix| name.starts_with(prefix))
+    }
+
+    async fn try_tunnel(&self, data_path_addr: IpAddr, port: u16) -> Result<(), String> {
+        let tunnel = self.engine.networks().swarm_tunnel();
+        let trial = skep_async::spawn_blocking(move || tunnel.try_out(data_path_addr, port));
+        let tried = trial.await.map_err(|error| error.to_string())?;
+        tried.map_err(|error| error.to_string())
     }
 
     async fn network_warnings(&self) -> Vec<String> {

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use skep_rpc::{Backoff, BootstrapError, IssuedCertificate, JoinToken};
+use skep_objects::swarmkit::node_spec::Availability;
+use skep_rpc::{Backoff, BootstrapError, IssuedCertificate, JoinToken, TunnelTrial};
 use tokio::time::Instant;
 use tracing::{debug, warn};
 
@@ -31,11 +32,16 @@ impl MemberRun {
         loop {
             let mut errors: Vec<BootstrapError> = Vec::new();
             for addr in &joining.remotes {
-                let attempt = async {
-                    let roots = skep_rpc::fetch_root(addr, &token).await?;
-                    skep_rpc::request_certificate(addr, &roots, &token, availability).await
-                };
-                match attempt.await {
+                let mut answer = ask(addr, &token, availability, TunnelTrial::Pending).await;
+                if let Some(port) = answer
+                    .as_ref()
+                    .err()
+                    .and_then(BootstrapError::demanded_trial)
+                {
+                    self.try_tunnel(port).await?;
+                    answer = ask(addr, &token, availability, TunnelTrial::Passed(port)).await;
+                }
+                match answer {
                     Ok(issued) => {
                         let duration = start.elapsed();
                         debug!(
@@ -65,4 +71,24 @@ impl MemberRun {
             tokio::time::sleep(delay).await;
         }
     }
+
+    async fn try_tunnel(&self, data_path_port: u16) -> Result<(), SwarmError> {
+        let address = self.settings.overlay_addr();
+        let tried = self.config.host.try_tunnel(address, data_path_port).await;
+        tried.map_err(|error| {
+            SwarmError::Ended(format!(
+                "this node has not joined, because the swarm is encrypted and its tunnel cannot be opened: {error}"
+            ))
+        })
+    }
+}
+
+async fn ask(
+    addr: &str,
+    token: &JoinToken,
+    availability: Availability,
+    trial: TunnelTrial,
+) -> Result<IssuedCertificate, BootstrapError> {
+    let roots = skep_rpc::fetch_root(addr, token).await?;
+    skep_rpc::request_certificate_after(trial, addr, &roots, token, availability).await
 }

@@ -1,6 +1,6 @@
 //! [`SwarmTunnel`]: what the node of an encrypted swarm does with the tunnel.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use skep_netlink::Netns;
@@ -31,6 +31,15 @@ impl SwarmTunnel {
             .0
             .change(|state| state.set_tunnel_plan(plan, is_repair));
         NetError::collect([applied, stored])
+    }
+
+    /// Opens the tunnel and closes it again, for a node that is about to join.
+    pub fn try_out(&self, data_path_addr: IpAddr, data_path_port: u16) -> Result<(), NetError> {
+        self.0.change(|state| {
+            state
+                .swarm
+                .try_tunnel(&mut state.host, data_path_addr, data_path_port)
+        })
     }
 
     /// The namespace in which other nodes are reached by their tunnel addresses.

@@ -8,6 +8,7 @@ mod namespaces;
 mod peers;
 mod services;
 pub(crate) mod tunnel_plan;
+mod tunnel_trial;
 mod wireguard;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -18,13 +18,13 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tonic::{Request, Response, Status};
 
 use crate::leading::{Checks, Leading, Table, snapshot, with_stage};
-use crate::members::{Reports, with_tunnel};
+use crate::members::Reports;
 use crate::status::Snapshot;
 use crate::switch::{self, summary};
 
 /// How long a client waits for a switch. It continues afterwards.
 const SWITCH_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long the nodes may take to test their paths for a client. Older results are returned after that.
+/// How long the nodes may take to test their paths for a client. Those that take longer are named.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(7);
 const MAX_ERROR_CHARS: usize = 400;
 
@@ -135,10 +135,15 @@ impl Tunnels for Server {
         };
         let node = Some(node.as_str()).filter(|id| !id.is_empty());
         let before = read(&leading)?;
+        let mut check = None;
         if before.record.stage != Stage::Off {
-            check_paths(&leading, &before, node).await;
+            check = Some(check_paths(&leading, &before, node).await);
         }
-        let mut status = read(&leading)?.status(node);
+        let after = read(&leading)?;
+        let mut status = after.status(node);
+        status
+            .problems
+            .extend(check.and_then(|check| after.untested_nodes(node, check)));
         if !is_manager {
             let is_own =
                 |subject: &skep_objects::problems::Subject| Some(subject.id.as_str()) == node;
@@ -230,18 +235,16 @@ async fn begin_switch(leading: &Leading, is_wanted: bool) -> Result<(), Status> 
     })
 }
 
-/// Has one node or all test their paths, and waits for those that are connected.
-async fn check_paths(leading: &Leading, snapshot: &Snapshot, node: Option<&str>) {
-    let asked =
-        with_tunnel(&snapshot.members).filter(|(id, _)| node.is_none_or(|node| node == *id));
-    let asked: Vec<&String> = asked.map(|(id, _)| id).collect();
+/// Has one node or all test their paths, and waits for them. Returns the number of this check.
+async fn check_paths(leading: &Leading, snapshot: &Snapshot, node: Option<&str>) -> u64 {
     let mut check = 0;
     leading
         .checks
         .send_modify(|checks| check = checks.ask(node));
     let is_done = |reports: &Reports| {
-        let mut answers = asked.iter().filter_map(|id| reports.get(*id));
-        answers.all(|report| report.check >= check)
+        let mut asked = snapshot.ready_nodes(node);
+        asked.all(|(id, _)| reports.get(id).is_some_and(|report| report.check >= check))
     };
     let _ = timeout(CHECK_TIMEOUT, leading.reports.subscribe().wait_for(is_done)).await;
+    check
 }

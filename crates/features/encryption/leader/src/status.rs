@@ -51,6 +51,35 @@ impl Snapshot {
         }
     }
 
+    /// Of one node, or of all.
+    pub fn ready_nodes(&self, only: Option<&str>) -> impl Iterator<Item = (&String, &Member)> {
+        with_tunnel(&self.members)
+            .filter(move |(id, member)| member.is_ready && only.is_none_or(|only| only == *id))
+    }
+
+    /// Names the nodes that have not answered this check. Their paths are missing in the status, or are old.
+    pub fn untested_nodes(&self, only: Option<&str>, check: u64) -> Option<Problem> {
+        let untested = self.ready_nodes(only).filter(|(_, member)| {
+            member
+                .report
+                .as_ref()
+                .is_none_or(|report| report.check < check)
+        });
+        let about =
+            Vec::from_iter(untested.map(|(id, member)| Subject::new("nodes", id, &member.name)));
+        let names = list(about.iter().map(|node| node.name.as_str()));
+        (!about.is_empty()).then(|| Problem {
+            level: Level::Odd,
+            check: CHECK.to_owned(),
+            source: "untested".to_owned(),
+            text: format!("The paths from {names} were not tested"),
+            why: "no result has arrived in time".to_owned(),
+            advice: "if this lasts, run `skep swarm doctor` there".to_owned(),
+            about,
+            ..Problem::default()
+        })
+    }
+
     fn describe(&self, from: &Member, to: &Member, path: &TunnelPath) -> Option<NodePath> {
         let state = match path.state() {
             State::Testing => PathState::Testing,
@@ -252,6 +281,16 @@ mod tests {
         );
         members.get_mut("a").unwrap().is_ready = false;
         assert!(encrypted(members).problems().is_empty());
+    }
+
+    #[test]
+    fn a_node_that_has_not_answered_a_check_is_named() {
+        let mut members = swarm(&["m", "a", "b"], 0);
+        report_of(&mut members, "m").check = 7;
+        members.get_mut("b").unwrap().report = None;
+        let snapshot = encrypted(members);
+        assert_eq!(snapshot.untested_nodes(None, 7).unwrap().about.len(), 2);
+        assert!(snapshot.untested_nodes(Some("m"), 7).is_none());
     }
 
     #[test]

@@ -4,7 +4,8 @@
 //! - `session`: receives the leader's orders, and sends this node's reports.
 //! - `runner`: applies the orders and the chosen paths, and writes the reports.
 //! - `open_tunnel`: the paths to all nodes, while the tunnel is in use.
-//! - `path_watch`: tests the paths to one node; `choice` decides between them, and `mtu` measures the direct one.
+//! - `path_watch`: tests the paths to one node; `choice` decides between them, and `mtu` measures the direct one when
+//!   `mtu_schedule` says so.
 //! - `plain_paths`: tests the paths outside the tunnel, before encryption is turned off.
 //! - `pinger`, `tunnel_thread`: sockets inside the tunnel.
 //!
@@ -12,6 +13,7 @@
 
 mod choice;
 mod mtu;
+mod mtu_schedule;
 mod open_tunnel;
 mod orders;
 mod path_watch;

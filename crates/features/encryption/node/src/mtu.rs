@@ -57,20 +57,19 @@ impl FullSizeSender {
     }
 }
 
-/// The MTU inside the tunnel towards `address`, whose host has the tunnel's port at `endpoint`. `None` if no ping is answered.
+/// The MTU inside the tunnel towards `address`, whose host has the tunnel's port at `endpoint`. No size above
+/// `largest` is tried. `None` if no ping is answered.
 pub(crate) async fn measure(
     pinger: &Pinger,
     address: Ipv6Addr,
     endpoint: SocketAddr,
+    largest: u32,
 ) -> Option<u32> {
     // The other tunnel ignores this datagram. A router's error about it lowers the host's path MTU.
     let _ = FullSizeSender::connect(endpoint).and_then(|sender| sender.send(&[]));
     let mut answered = None;
     // Usually the largest size passes. Otherwise all others are tried at once.
-    for sizes in [
-        MAX_TUNNEL_MTU..=MAX_TUNNEL_MTU,
-        MIN_TUNNEL_MTU..=MAX_TUNNEL_MTU,
-    ] {
+    for sizes in [largest..=largest, MIN_TUNNEL_MTU..=largest] {
         let sizes = sizes.step_by(STEP_BYTES as usize);
         let probes =
             sizes.map(|size| async move { pinger.probe(address, size).await.map(|_| size) });

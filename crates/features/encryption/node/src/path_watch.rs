@@ -13,6 +13,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::choice::{Answers, Path, PathChoice};
 use crate::mtu;
+use crate::mtu_schedule::MtuSchedule;
 use crate::orders::{Orders, PROBE_INTERVAL, PeerFacts};
 use crate::pinger::{MIN_PACKET_BYTES, Pinger};
 
@@ -44,14 +45,20 @@ pub(crate) struct PathResult {
     pub check: u64,
 }
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Round {
+    Scheduled,
+    /// A user looks at the paths. That does not change the MTU, or the fault would vanish for whoever investigates it.
+    Requested,
+}
+
 pub(crate) struct PathWatch {
     context: Arc<WatchContext>,
     node_id: String,
     choice: PathChoice,
     facts: PeerFacts,
     result: PathResult,
-    /// Whether the direct path has to be measured when it works.
-    is_mtu_due: bool,
+    mtu: MtuSchedule,
     /// The endpoints that were tried since the last change, and when the next one may be.
     attempts: usize,
     next_attempt: Instant,
@@ -65,7 +72,7 @@ impl PathWatch {
             choice: PathChoice::new(relay),
             facts: PeerFacts::default(),
             result: PathResult::default(),
-            is_mtu_due: true,
+            mtu: MtuSchedule::new(Instant::now()),
             attempts: 0,
             next_attempt: Instant::now(),
         }
@@ -74,9 +81,10 @@ impl PathWatch {
     /// Runs until it is dropped.
     pub async fn run(mut self) {
         let mut orders = self.context.orders.subscribe();
+        let mut next_round = Instant::now();
         loop {
             let started = Instant::now();
-            let (facts, check, idle_interval) = {
+            let (facts, check, mut idle_interval) = {
                 let orders = orders.borrow_and_update();
                 (
                     self.facts_in(&orders),
@@ -89,10 +97,18 @@ impl PathWatch {
                 self.facts = facts;
                 self.attempts = 0;
                 self.next_attempt = started;
-                self.is_mtu_due = true;
+                self.mtu.restart(started);
+                next_round = started;
+                // Spreads a node's paths over the interval, so that a change of its own link is found early.
+                idle_interval = idle_interval.mul_f64(rand::random()).max(PROBE_INTERVAL);
             }
-            self.run_round(check).await;
-            let next_round = started + self.interval(idle_interval);
+            if started >= next_round {
+                self.run_round(Round::Scheduled, check).await;
+                next_round = started + self.interval(idle_interval);
+            } else {
+                self.run_round(Round::Requested, check).await;
+                next_round = next_round.min(started + self.interval(idle_interval));
+            }
             let has_news =
                 |orders: &Orders| orders.check != check || self.facts_in(orders) != self.facts;
             let _ = timeout_at(next_round, orders.wait_for(has_news)).await;
@@ -117,23 +133,28 @@ impl PathWatch {
         }
     }
 
-    async fn run_round(&mut self, check: u64) {
+    async fn run_round(&mut self, round: Round, check: u64) {
         if self.choice.needs_endpoint() {
             self.try_next_endpoint().await;
         }
         let was_working = self.choice.has_answered();
         let mut answers = self.probe().await;
         let is_checked = check != self.result.check;
+        if !was_working {
+            self.mtu.restart(Instant::now());
+        }
         if is_checked || !was_working {
-            self.is_mtu_due = true;
             self.repeat_without_handshakes(&mut answers).await;
         }
         self.choice.record(&answers, &self.facts.relays);
         let mut result = self.result.clone();
         if answers.contains_key(&Path::Direct) {
             self.attempts = 0;
-            if std::mem::take(&mut self.is_mtu_due) {
-                result.mtu = self.measure_mtu().await.or(result.mtu);
+            let now = Instant::now();
+            if let Some(largest) = self.mtu.due(now).filter(|_| round == Round::Scheduled) {
+                let measured = self.measure_mtu(largest).await;
+                self.mtu.record(now, measured);
+                result.mtu = self.mtu.mtu();
             }
         }
         if self.choice.has_answered()
@@ -195,7 +216,7 @@ impl PathWatch {
         let _ = spawn_blocking(move || tunnel.reconnect(&node_id, endpoint)).await;
     }
 
-    async fn measure_mtu(&self) -> Option<u32> {
+    async fn measure_mtu(&self, largest: u32) -> Option<u32> {
         let address = tunnel_address(&self.node_id, None);
         let tunnel = self.context.tunnel.clone();
         let endpoints = spawn_blocking(move || tunnel.endpoints())
@@ -205,6 +226,6 @@ impl PathWatch {
         // The port that a NAT has chosen is open only to the tunnel's own socket.
         let port = self.context.orders.borrow().tunnel_port();
         let endpoint = SocketAddr::new(endpoints.get(&address)?.ip(), port);
-        mtu::measure(&self.context.pinger, address, endpoint).await
+        mtu::measure(&self.context.pinger, address, endpoint, largest).await
     }
 }

@@ -1,6 +1,7 @@
 //! How a node gets its certificates. It checks the root bundle against the token's digest, and
 //! requests the first certificate with the token. With that certificate it requests later ones.
 
+mod tunnel_trial;
 mod unlock_key;
 
 use std::sync::Arc;
@@ -19,6 +20,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
 use tracing::debug;
 
+pub use self::tunnel_trial::TunnelTrial;
 pub use self::unlock_key::fetch_unlock_key;
 use self::unlock_key::{unlock_key_from, with_unlock_key};
 use crate::client::{self, CALL_TIMEOUT, ConnectError, DIAL_TIMEOUT};
@@ -159,6 +161,17 @@ pub async fn request_certificate(
     token: &JoinToken,
     availability: Availability,
 ) -> Result<IssuedCertificate, BootstrapError> {
+    request_certificate_after(TunnelTrial::Skipped, addr, roots, token, availability).await
+}
+
+/// The same for a node that tries its tunnel if the swarm is encrypted.
+pub async fn request_certificate_after(
+    trial: TunnelTrial,
+    addr: &str,
+    roots: &RootBundle,
+    token: &JoinToken,
+    availability: Availability,
+) -> Result<IssuedCertificate, BootstrapError> {
     let config = Arc::new(tls::anonymous_client_config(roots)?);
     let channel = client::connect_with(addr, SAN_CA, config, DIAL_TIMEOUT).await?;
     let key = NodeKey::generate()?;
@@ -169,7 +182,7 @@ pub async fn request_certificate(
         availability: availability.into(),
         ..Default::default()
     };
-    let chain = issue_certificate(channel, request, &csr).await?;
+    let chain = issue_certificate(channel, request, &csr, trial).await?;
     let credentials = accept(key, &chain, roots)?;
     with_unlock_key(credentials, addr).await
 }
@@ -187,7 +200,7 @@ pub async fn renew_certificate(
         csr: csr.pem().to_vec(),
         ..Default::default()
     };
-    let chain = issue_certificate(channel.clone(), request, &csr).await?;
+    let chain = issue_certificate(channel.clone(), request, &csr, TunnelTrial::Skipped).await?;
     let credentials = accept(key, &chain, roots)?;
     match addr {
         Some(addr) => with_unlock_key(credentials, addr).await,
@@ -199,13 +212,11 @@ async fn issue_certificate(
     channel: Channel,
     request: IssueNodeCertificateRequest,
     csr: &Csr,
+    trial: TunnelTrial,
 ) -> Result<Vec<u8>, BootstrapError> {
     let mut client = NodeCaClient::new(channel);
     let mut request = with_deadline(request);
-    let supported = tonic::metadata::MetadataValue::from_static("true");
-    request
-        .metadata_mut()
-        .insert(skep_objects::encryption::JOIN_METADATA, supported);
+    trial.put_into(request.metadata_mut());
     let answer = client
         .issue_node_certificate(request)
         .await

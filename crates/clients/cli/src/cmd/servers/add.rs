@@ -73,9 +73,7 @@ pub(super) async fn add(
         return Err(in_another_swarm(server));
     }
     let mut node = await_ready(&context.client, server, false).await?;
-    let is_encrypted = encryption::paths_of(&context.client, &node.id)
-        .await
-        .is_some();
+    let is_encrypted = encryption::is_used_by(&context.client, &node.id).await?;
     // Plain packets of overlay networks are not authenticated, so only nodes may send them.
     let overlay_from = |node: &Node| {
         let address = data_path_address(node).filter(|_| !is_encrypted)?;

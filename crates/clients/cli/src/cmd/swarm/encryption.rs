@@ -33,3 +33,13 @@ pub(in crate::cmd) async fn paths_of(client: &Client, node_id: &str) -> Option<E
     let status: EncryptionStatus = get(client, &format!("/nodes/{node_id}/paths")).await.ok()?;
     (status.state != EncryptionState::Off).then_some(status)
 }
+
+/// Whether the swarm is encrypted, or is being switched.
+pub(in crate::cmd) async fn is_used_by(client: &Client, node_id: &str) -> Result<bool, CliError> {
+    match get::<EncryptionStatus>(client, &format!("/nodes/{node_id}/paths")).await {
+        Ok(status) => Ok(status.state != EncryptionState::Off),
+        // dockerd has no such route.
+        Err(error) if error.is_not_found() => Ok(false),
+        Err(error) => Err(error),
+    }
+}

@@ -13,7 +13,7 @@ use skep_objects::{
     },
 };
 use skep_rpc::{
-    Caller, Csr, caller_of,
+    Caller, Csr, TunnelTrial, caller_of,
     swarmkit::{ca_server::Ca, node_ca_server::NodeCa},
 };
 use skep_store::{Event, Object, Tx, TxError, UpdateError, View};
@@ -21,7 +21,7 @@ use tonic::{Request, Response, Status};
 use tracing::info;
 
 use super::tokens::role_of_token;
-use crate::encryption::{Encryption, UNSUPPORTED_NODE};
+use crate::encryption::{Encryption, UNSUPPORTED_NODE, data_path_port};
 use crate::{leader_part::LateStore, unlock::unlock_key};
 
 /// The largest signing request accepted. One for the largest usual key takes a tenth of this.
@@ -48,6 +48,9 @@ pub enum IssueError {
     Removed(String),
     #[error("{UNSUPPORTED_NODE}")]
     LacksEncryption,
+    /// With the swarm's data path port.
+    #[error("the node has not tried its tunnel")]
+    UntriedTunnel(u16),
     #[error("CA server is still starting up")]
     Starting,
     /// The store refuses the request.
@@ -62,6 +65,7 @@ impl From<IssueError> for Status {
             IssueError::Token | IssueError::Csr(_) | IssueError::LacksEncryption => {
                 Status::invalid_argument(text)
             }
+            IssueError::UntriedTunnel(port) => TunnelTrial::demand(port),
             IssueError::Removed(_) => Status::not_found(text),
             IssueError::Starting => Status::aborted(text),
             IssueError::Store(_) => Status::unknown(text),
@@ -248,12 +252,17 @@ impl NodeCa for CaServer {
     ) -> Result<Response<IssueNodeCertificateResponse>, Status> {
         let caller = caller_of(&request)?;
         let lacks_encryption = !request.metadata().contains_key(JOIN_METADATA);
+        let trial = TunnelTrial::of(request.metadata());
         let request = request.into_inner();
         let issued = self.write(|tx| {
             // First, so that only a caller with a valid token learns of the encryption.
             let answer = issue(tx, &caller, &request)?;
             if lacks_encryption && Encryption::mode_in(tx) != TunnelMode::Off {
                 return Err(IssueError::LacksEncryption);
+            }
+            let port = data_path_port(tx);
+            if !trial.suffices_for(port) && Encryption::mode_in(tx) != TunnelMode::Off {
+                return Err(IssueError::UntriedTunnel(port));
             }
             Ok(answer)
         });
