@@ -87,7 +87,7 @@ fn a_lost_server_is_replaced_by_one_command() {
     assert_eq!(shop.run(shown), "manager active map[data:yes]\n3");
     assert_has(
         &shop.run("skep service ps --no-trunc lone"),
-        "waiting for host2",
+        "waiting for the former host2",
     );
 
     shop.run("skep service move --no-copy lone host2; skep service exec shop_redis redis-cli set key newer");

@@ -222,7 +222,7 @@ async fn a_full_disk_is_named_and_the_pull_goes_on_when_there_is_room() {
         missing: Mutex::default(),
     })));
     let error = refused(&images, &filled.target).await;
-    assert!(error.contains("No space left on device"), "{error}");
+    assert!(error.contains("no space left on device"), "{error}");
     assert!(error.contains(disk.0.path().to_str().unwrap()), "{error}");
     disk.mount(&["-o", "remount,size=64m"]);
     let pulled = pull(&images, &filled.target).await;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use skep_engine::volume::RESTORED;
 use skep_engine::{Engine, RemoveOptions};
+use skep_files::reserve::Space;
 use skep_objects::INCOMING_LABEL;
 use skep_objects::api::volume::VolumeCreate;
 use skep_objects::ids::new_id;
@@ -13,10 +14,10 @@ use super::policy::Labels;
 use super::{BackupFailure, Backups, Result, blocking};
 
 const PREFIX: &str = "restoring-";
-/// What a test leaves free for the node's tasks.
-const RESERVE_BYTES: u64 = 512 << 20;
 /// No event reports that a disk is filling up.
-const SPACE_POLL_INTERVAL: Duration = Duration::from_millis(200);
+const SPACE_POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// What a fast load writes in that time. It is stopped so much before the reserve.
+const BYTES_PER_POLL: u64 = 8 << 20;
 
 impl Backups {
     /// Runs `work` with the name of a new volume. Afterwards that is removed, unless it was renamed, and so is a container of
@@ -97,22 +98,17 @@ pub(super) async fn remove_container(engine: &Engine, name: &str) {
 
 /// Fails unless the disk has room for `bytes` and the reserve.
 pub(super) fn check_space(path: &Path, bytes: u64) -> Result<()> {
-    let disk = rustix::fs::statvfs(path).map_err(BackupFailure::files("find space for"))?;
-    let free = disk.f_bavail.saturating_mul(disk.f_frsize);
-    let needed = bytes.saturating_add(RESERVE_BYTES);
-    if free >= needed {
-        return Ok(());
-    }
-    Err(BackupFailure::NoSpace {
-        needed_mb: needed / 1_000_000,
-        free_mb: free / 1_000_000,
+    let space = Space::of(path).map_err(BackupFailure::files("find space for"))?;
+    let checked = space.check(bytes);
+    checked.map_err(|refusal| BackupFailure::NoSpace {
+        why: refusal.to_string(),
     })
 }
 
-/// Returns when no more than the reserve is free. Nothing tells beforehand how large a loaded dump is.
+/// Returns when little more than the reserve is free. Nothing tells beforehand how large a loaded dump is.
 pub(super) async fn await_low_space(path: &Path) -> BackupFailure {
     loop {
-        if let Err(error) = check_space(path, 0) {
+        if let Err(error) = check_space(path, BYTES_PER_POLL) {
             return error;
         }
         tokio::time::sleep(SPACE_POLL_INTERVAL).await;

@@ -82,6 +82,11 @@ fn a_single_node_that_is_rolled_back_reads_what_the_new_program_has_stored() {
     await_text(host, "cat again.log", "Nodes upgraded: 1");
     await_kinds(host, &[FORMAT], true);
     assert_rollback_to(host, PROGRAM, 2);
+    let downgrade = sh(host, &format!("skep swarm upgrade {OLD}")).refused();
+    assert_has(
+        &downgrade,
+        "is skep 0.3.0, and this node needs 0.4.0 or newer",
+    );
     cluster.hosts[0].adopt_upgraded_daemon().unwrap();
 }
 

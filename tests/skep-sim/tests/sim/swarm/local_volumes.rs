@@ -27,6 +27,8 @@ pub struct LocalVolumes {
     pub volumes: BTreeMap<String, Files>,
     /// A fault for testing the tests: moves leave out what is written after their first round.
     pub skips_last_changes: bool,
+    /// It is too busy to look for paths.
+    pub ignores_searches: bool,
     /// The removals that the managers have not acknowledged.
     removed: BTreeSet<String>,
     assignments: Assignments,
@@ -109,6 +111,7 @@ impl LocalVolumes {
                 reports.push(Report::Volume {
                     name,
                     content: None,
+                    backup_secret: None,
                 });
             }
         }
@@ -119,6 +122,7 @@ impl LocalVolumes {
                 // Nothing connects to it.
                 addr: ([127, 0, 0, 1], 1).into(),
                 volumes: current.clone(),
+                backup_secrets: None,
             });
         }
         for (name, content) in current {
@@ -127,7 +131,11 @@ impl LocalVolumes {
             if !sent.volumes.get(&name).is_some_and(is_known) {
                 sent.volumes.insert(name.clone(), content);
                 let content = Some(content);
-                reports.push(Report::Volume { name, content });
+                reports.push(Report::Volume {
+                    name,
+                    content,
+                    backup_secret: None,
+                });
             }
         }
         for (id, (progress, _)) in &self.progress {
@@ -137,7 +145,7 @@ impl LocalVolumes {
             }
         }
         for (search, path) in self.assignments.searches.clone() {
-            if sent.searches.insert(search.clone()) {
+            if !self.ignores_searches && sent.searches.insert(search.clone()) {
                 reports.push(Report::Path {
                     search,
                     path,

@@ -3,6 +3,7 @@
 mod joiner;
 
 use skep_objects::capabilities::OUTDATED;
+use skep_objects::skep_v1::TunnelMode;
 use skep_objects::{
     ids::new_id,
     swarmkit::{
@@ -15,7 +16,7 @@ use skep_objects::{
     },
 };
 use skep_rpc::{
-    Caller, Csr, caller_of,
+    Caller, Csr, TunnelTrial, caller_of,
     swarmkit::{ca_server::Ca, node_ca_server::NodeCa},
 };
 use skep_store::{Event, Object, Tx, TxError, UpdateError, View};
@@ -24,7 +25,7 @@ use tracing::info;
 
 use self::joiner::Joiner;
 use super::tokens::role_of_token;
-use crate::encryption::UNSUPPORTED_NODE;
+use crate::encryption::{Encryption, UNSUPPORTED_NODE, data_path_port};
 use crate::{leader_part::LateStore, unlock::unlock_key};
 
 /// The largest signing request accepted. One for the largest usual key takes a tenth of this.
@@ -55,6 +56,9 @@ pub enum IssueError {
     Outdated,
     #[error("this node cannot be a manager, because the others run a newer skep: upgrade it first")]
     EarlierFormat,
+    /// With the swarm's data path port.
+    #[error("the node has not tried its tunnel")]
+    UntriedTunnel(u16),
     #[error("CA server is still starting up")]
     Starting,
     /// The store refuses the request.
@@ -71,6 +75,7 @@ impl From<IssueError> for Status {
             | IssueError::LacksEncryption
             | IssueError::Outdated
             | IssueError::EarlierFormat => Status::invalid_argument(text),
+            IssueError::UntriedTunnel(port) => TunnelTrial::demand(port),
             IssueError::Removed(_) => Status::not_found(text),
             IssueError::Starting => Status::aborted(text),
             IssueError::Store(_) => Status::unknown(text),
@@ -257,12 +262,17 @@ impl NodeCa for CaServer {
     ) -> Result<Response<IssueNodeCertificateResponse>, Status> {
         let caller = caller_of(&request)?;
         let joiner = Joiner::of(request.metadata());
+        let trial = TunnelTrial::of(request.metadata());
         let request = request.into_inner();
         let issued = self.write(|tx| {
             // First, so that only a caller with a valid token learns anything about the swarm.
             let answer = issue(tx, &caller, &request)?;
             let new_node = tx.node(&answer.node_id).filter(|_| caller.role.is_none());
             joiner.check(tx, new_node.map(|node| node.role()))?;
+            let port = data_path_port(tx);
+            if !trial.suffices_for(port) && Encryption::mode_in(tx) != TunnelMode::Off {
+                return Err(IssueError::UntriedTunnel(port));
+            }
             Ok(answer)
         });
         let answer = issued.await?;
