@@ -175,6 +175,22 @@ fn an_unfinished_rollback_is_abandoned_by_naming_a_release() {
 }
 
 #[test]
+fn an_abandonment_that_ends_early_starts_no_service_with_its_newer_spec() {
+    simulate(None, |swarm| {
+        deploy(swarm, "db=v1 needs:cache, cache=c1").unwrap();
+        write("old");
+        deploy(swarm, "db=v2 needs:cache, cache=c2").unwrap();
+        fail_halfway(swarm);
+        // The database stays stopped until the cache has converged.
+        begin_rollback(swarm, false, Some(1)).unwrap();
+        let refusal = deploy(swarm, "db=v3 needs:cache, cache=c3").unwrap_err();
+        assert!(refusal.contains("name a release again"), "{refusal}");
+        assert_eq!(ended(swarm).state, Succeeded);
+        assert_eq!(running(swarm), "c1 v1");
+    });
+}
+
+#[test]
 fn services_start_again_only_on_proof_that_no_volume_has_changed() {
     simulate(None, |swarm| {
         upgrade(swarm);

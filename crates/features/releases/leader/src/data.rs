@@ -33,6 +33,8 @@ pub enum DataStep {
         spec: Option<Box<ServiceSpec>>,
         /// No node was asked before, so a refusal proves that the volume has not changed.
         is_first_attempt: bool,
+        /// Otherwise the node has to make the copy in the restore.
+        is_set_aside: bool,
     },
 }
 
@@ -102,11 +104,13 @@ pub fn next_step(tx: &mut Tx, progress: &mut Progress, all: &Specs) -> Result<Op
     }
     let replacement = replacement_of(progress, first);
     let is_first_attempt = replacement.content == Content::Newer;
+    let is_set_aside = replacement.copy != Some(SetAside::ByRestore);
     replacement.content = Content::Unknown;
     Ok(Some(DataStep::Restore {
         backup: first.clone(),
         spec: all.of(&first.service).ok().cloned().map(Box::new),
         is_first_attempt,
+        is_set_aside,
     }))
 }
 

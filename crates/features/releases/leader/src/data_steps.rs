@@ -100,9 +100,21 @@ impl Jobs<'_> {
                 let job = || volumes.set_aside(&backup.volume, &backup.node, key);
                 Outcome::SetAside(backup.clone(), self.ask("restore", backup, job).await?)
             }
-            DataStep::Restore { backup, spec, .. } => {
-                let job =
-                    || volumes.restore(&backup.volume, &backup.node, backup.id(), spec.as_deref());
+            DataStep::Restore {
+                backup,
+                spec,
+                is_set_aside,
+                ..
+            } => {
+                let job = || {
+                    volumes.restore(
+                        &backup.volume,
+                        &backup.node,
+                        backup.id(),
+                        spec.as_deref(),
+                        *is_set_aside,
+                    )
+                };
                 Outcome::Restored(backup.clone(), self.ask("restore", backup, job).await?)
             }
         }))
@@ -124,9 +136,11 @@ impl Jobs<'_> {
                 "Volume {volume} returns to its state of {}",
                 found.time
             ));
-            let staged = staged_bytes.entry(node).or_default();
+            // Replicated volumes name no node, and may each be on another one.
+            let place = if node.is_empty() { volume } else { node };
+            let staged = staged_bytes.entry(place).or_default();
             *staged = found.staged_bytes.max(*staged);
-            let copied = copied_bytes.entry(node).or_default();
+            let copied = copied_bytes.entry(place).or_default();
             let other_bytes = copied.saturating_add(*staged);
             let check = || {
                 self.volumes
@@ -153,10 +167,15 @@ impl Jobs<'_> {
         };
         let mut lost_at = None;
         loop {
+            let begun = Instant::now();
             match tokio::time::timeout_at(self.deadline, job()).await {
                 Ok(Ok(answer)) => return Ok(answer),
                 Ok(Err(JobError::Failed(why))) => return Err(failed(&why, lost_at.is_none())),
                 Ok(Err(JobError::Unanswered(why))) => {
+                    // An attempt that has run for so long had reached the node, so this is a new outage.
+                    if begun.elapsed() >= RECONNECT_TIMEOUT {
+                        lost_at = None;
+                    }
                     let since = *lost_at.get_or_insert_with(Instant::now);
                     if Instant::now() >= self.deadline.min(since + RECONNECT_TIMEOUT) {
                         return Err(failed(&why, false));

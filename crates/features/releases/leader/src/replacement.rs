@@ -12,6 +12,8 @@ pub struct Replacements {
     pub target: u64,
     /// Stands for one stop of the services. A copy from an earlier stop lacks what they have written since.
     pub stop_id: String,
+    /// It has taken the stopped services over from an unfinished rollback, which may have changed their volumes.
+    pub has_inherited_stop: bool,
     /// By the id of the backup that the volume gets.
     pub volumes: BTreeMap<String, Replacement>,
 }

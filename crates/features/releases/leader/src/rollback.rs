@@ -6,6 +6,7 @@ use skep_objects::problems::list;
 use skep_objects::project_files::mount_target;
 use skep_objects::release::{Options, Origin, RollbackRequest, State};
 use skep_store::records::NamedRecord as _;
+use skep_store::records::formats::DataFormat;
 use skep_store::{StoreObject as _, Tx, View};
 
 use crate::apply::{is_rolled_back, prepare_rollback};
@@ -27,6 +28,10 @@ pub fn by_request(
         return Err(ControlError::Invalid(
             "a deployer cannot roll back data".to_owned(),
         ));
+    }
+    if request.data {
+        // A leader of 0.3.0 would start the services on half-restored volumes.
+        DataFormat::require(tx, 2, "a rollback with data")?;
     }
     let before = history::current_specs(tx, stack)?;
     if request.release.is_none() && !request.data {
@@ -66,7 +71,9 @@ fn roll_back(
     let mut log = Vec::from_iter(supersede(tx, stack, &request.origin)?);
     let unfinished = stopped::take_over(tx, stack, request)?;
     let releases = Progress::of_stack(tx, stack)?;
-    let continued = unfinished.as_ref().filter(|_| request.data);
+    let continued = unfinished
+        .as_ref()
+        .filter(|rollback| request.data && !stopped::is_abandonment(rollback));
     // An unfinished rollback has the specs of its own target.
     let target = match continued {
         Some(rollback) => rollback,
@@ -89,6 +96,7 @@ fn roll_back(
             abandoned.release.number
         ));
     }
+    replacements.has_inherited_stop = unfinished.is_some();
     let (wanted, mut all) = (target.specs(tx)?, target.specs(tx)?);
     let current = history::current_specs(tx, stack)?;
     history::add_current(tx, stack, &current, false)?;

@@ -48,7 +48,8 @@ pub fn note_end(tx: &mut Tx, progress: &mut Progress) -> std::result::Result<(),
     if progress.release.state == State::Succeeded {
         return resume_all(tx, progress);
     }
-    if !progress.replacements.may_have_changed() {
+    let replacements = &progress.replacements;
+    if !replacements.may_have_changed() && !replacements.has_inherited_stop {
         resume_all(tx, progress)?;
     }
     progress.stopped.retain(|id| tx.service(id).is_some());
@@ -59,7 +60,7 @@ pub fn note_end(tx: &mut Tx, progress: &mut Progress) -> std::result::Result<(),
         if !progress.stopped.is_empty() {
             sentences.push(format!("These services stay stopped: {names}."));
         }
-        sentences.push(format!("Remove the cause, and {}", advice(&progress.stack)));
+        sentences.push(format!("Remove the cause, and {}", advice(progress)));
     }
     if !sentences.is_empty() {
         progress.release.warnings.push(sentences.join(" "));
@@ -71,6 +72,14 @@ pub fn is_unfinished(progress: &Progress) -> bool {
     let is_half_restored =
         progress.replacements.may_have_changed() && !progress.restores.is_empty();
     !progress.is_running() && (is_half_restored || !progress.stopped.is_empty())
+}
+
+/// Whether it has abandoned an unfinished rollback. If it fails too, it has no restore that another could continue.
+pub fn is_abandonment(progress: &Progress) -> bool {
+    let replacements = &progress.replacements;
+    replacements.has_inherited_stop
+        && replacements.volumes.is_empty()
+        && progress.restores.is_empty()
 }
 
 fn unfinished(view: &View, stack: &str) -> Result<Option<Progress>> {
@@ -91,9 +100,12 @@ pub fn take_over(tx: &mut Tx, stack: &str, request: &RollbackRequest) -> Result<
         return Ok(None);
     };
     let target = rollback.replacements.target;
-    let continues = request.data && request.release.is_none_or(|number| number == target);
-    let abandons = !request.data && request.release.is_some();
-    if !continues && !abandons {
+    let is_accepted = if request.data && !is_abandonment(&rollback) {
+        request.release.is_none_or(|number| number == target)
+    } else {
+        request.release.is_some()
+    };
+    if !is_accepted {
         return Err(refusal(&rollback));
     }
     let mut ended = rollback.clone();
@@ -116,7 +128,7 @@ pub fn problem(rollback: &Progress) -> Problem {
         advice: format!(
             "see `skep stack history {stack} {}` for the cause, and {}",
             rollback.release.number,
-            advice(stack)
+            advice(rollback)
         ),
         about: vec![Subject::new("stacks", stack, stack)],
         ..Problem::default()
@@ -128,11 +140,17 @@ fn refusal(rollback: &Progress) -> ControlError {
         "release {} ({}) has not finished: wait for it, or {}",
         rollback.release.number,
         rollback.release.description,
-        advice(&rollback.stack)
+        advice(rollback)
     ))
 }
 
-fn advice(stack: &str) -> String {
+fn advice(rollback: &Progress) -> String {
+    let stack = &rollback.stack;
+    if is_abandonment(rollback) {
+        return format!(
+            "name a release again: `skep stack rollback {stack} NUMBER`, or with `--data` to restore its volumes"
+        );
+    }
     format!(
         "continue with `skep stack rollback --data {stack}`. To start a release on the volumes as they are, run \
          `skep stack rollback {stack} NUMBER`"

@@ -59,6 +59,7 @@ pub trait VolumeJobs: std::fmt::Debug + Send + Sync + 'static {
         node: &str,
         backup: &str,
         spec: Option<&ServiceSpec>,
+        is_set_aside: bool,
     ) -> Result<Vec<String>, JobError>;
 }
 
@@ -161,13 +162,13 @@ impl VolumeJobs for Arc<dyn Program> {
         node: &str,
         backup: &str,
         spec: Option<&ServiceSpec>,
+        is_set_aside: bool,
     ) -> Result<Vec<String>, JobError> {
-        // A node of 0.3.0 ignores `isSetAside`, and makes the copy now.
         let query = [
             ("node", node),
             ("moment", backup),
             ("rollback", "1"),
-            ("isSetAside", "1"),
+            ("isSetAside", if is_set_aside { "1" } else { "0" }),
         ];
         let body = json!({"Spec": spec.cloned().map(Protobuf)});
         let (_, lines) = follow(&**self, &path_of(volume, "restore", &query), &body).await?;

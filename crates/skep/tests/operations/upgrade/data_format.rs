@@ -103,6 +103,8 @@ fn an_upgrade_by_package_that_stops_halfway_keeps_the_old_format() {
     }
     deploy(&cluster.hosts[0], PROGRAM, 2);
     assert!(!stored_kinds(&cluster.hosts[0]).contains(FORMAT));
+    let refusal = sh(&cluster.hosts[0], "skep stack rollback --data shop").refused();
+    assert_has(&refusal, "the manager host3 runs an earlier version");
 
     // Now the old program leads.
     let old = &cluster.hosts[2];

@@ -126,6 +126,7 @@ fn seed(tx: &mut Tx, workers: &[&str]) -> Result<(), TxError> {
         ..ClusterSpec::default()
     };
     skep_manager::testing::seed(tx, spec)?;
+    skep_store::records::formats::DataFormat::raise(tx)?;
     for id in workers {
         tx.create_node(Node {
             id: (*id).to_owned(),

@@ -88,6 +88,7 @@ impl VolumeJobs for Jobs {
         _node: &str,
         id: &str,
         _spec: Option<&ServiceSpec>,
+        _is_set_aside: bool,
     ) -> Result<Vec<String>, JobError> {
         repository(|all| all.restores_begun += 1);
         tokio::time::sleep(RESTORE_TIME).await;
