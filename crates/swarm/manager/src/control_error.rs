@@ -20,6 +20,9 @@ pub enum ControlError {
     /// The current state of the swarm forbids this.
     #[error("{0}")]
     Precondition(String),
+    /// Nodes have not answered, so the same request may succeed later.
+    #[error("{0}")]
+    Unavailable(String),
     /// The name is taken.
     #[error("{0}")]
     Exists(String),
@@ -52,6 +55,7 @@ impl ControlError {
             Self::NotFound(_) => ErrorKind::NotFound,
             Self::NotAllowed(_) => ErrorKind::NotAllowed,
             Self::Precondition(_) => ErrorKind::Conflict,
+            Self::Unavailable(_) => ErrorKind::Unavailable,
             Self::Exists(_) => ErrorKind::AlreadyExists,
             Self::Unimplemented(_) => ErrorKind::NotImplemented,
             Self::OutOfSequence => ErrorKind::Internal,
@@ -80,6 +84,7 @@ impl From<ControlError> for Status {
             ControlError::NotFound(_) => Code::NotFound,
             ControlError::NotAllowed(_) => Code::PermissionDenied,
             ControlError::Precondition(_) => Code::FailedPrecondition,
+            ControlError::Unavailable(_) => Code::Unavailable,
             ControlError::Exists(_) => Code::AlreadyExists,
             ControlError::Unimplemented(_) => Code::Unimplemented,
             // Docker answers an outdated version with Unknown, which its HTTP server turns into a

@@ -201,6 +201,14 @@ pub(super) async fn in_time<T>(
     answer.unwrap_or_else(|_| Err(CliError::new("the manager does not answer")))
 }
 
+/// The daemon's reason as the whole message. The status stays, since it tells a deployment from Git whether to try again.
+pub(super) fn without_prefix(error: CliError) -> CliError {
+    CliError {
+        message: error.reason().to_owned(),
+        ..error
+    }
+}
+
 pub(super) async fn retry<T: DeserializeOwned, F>(request: impl Fn() -> F) -> Result<T, CliError>
 where
     F: Future<Output = Result<serde_json::Value, CliError>>,

@@ -33,7 +33,7 @@ pub async fn run(store: &Store, name: &str, request: &SurveyRequest) -> Result<S
         let is_running = specs::services_of(&store.view(), name).next().is_some();
         // Otherwise a silent node keeps what the record says about it.
         if !silent.is_empty() && decides_place(request, known.as_ref(), is_running) {
-            return Err(ControlError::Precondition(format!(
+            return Err(ControlError::Unavailable(format!(
                 "cannot tell where the files of stack {name} are, because these nodes have not answered: {}. Try again",
                 list(silent.iter().map(String::as_str))
             )));

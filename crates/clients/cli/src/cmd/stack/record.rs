@@ -36,7 +36,7 @@ pub(super) async fn survey(
         .await
     {
         Ok(survey) => Ok(Some(survey)),
-        Err(error) if !is_unsupported(&error) => Err(CliError::new(error.reason())),
+        Err(error) if !is_unsupported(&error) => Err(crate::cmd::releases::without_prefix(error)),
         // The managers may have the data of these paths in volumes, which the services would no longer mount.
         Err(error)
             if is_blocked(&error) && request.dialect.is_project() && !request.mounts.is_empty() =>

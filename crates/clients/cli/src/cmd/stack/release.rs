@@ -104,7 +104,7 @@ pub(super) async fn check(
         .await
     {
         Ok(_) => Ok(true),
-        Err(error) if !is_unsupported(&error) => Err(CliError::new(error.reason())),
+        Err(error) if !is_unsupported(&error) => Err(crate::cmd::releases::without_prefix(error)),
         Err(error) => {
             if let Some(flag) = needs_release {
                 return Err(CliError::new(format!(
