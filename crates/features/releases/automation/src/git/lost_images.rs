@@ -5,15 +5,15 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use skep_api::{ImageIndex, ImagePresence};
-use skep_manager::support::{ControlError, labels};
+use skep_manager::support::{ControlError, is_down, is_live, labels};
 use skep_objects::automation::Outcome;
 use skep_objects::labels::STACK;
-use skep_objects::swarmkit::Service;
+use skep_objects::swarmkit::{Service, TaskState};
 use skep_objects::{BUILD_INPUTS_LABEL, copied_files};
 use skep_releases::services_of;
 use skep_releases::triggers::GitStack;
 use skep_store::records::NamedRecord as _;
-use skep_store::{StoreObject as _, Tx};
+use skep_store::{StoreObject as _, Tx, View};
 use tokio::time::{Instant, sleep};
 
 use super::follower::active;
@@ -71,10 +71,11 @@ pub async fn repair(shared: &Shared) -> Infallible {
     }
 }
 
-/// The lost images of all stacks, each after the name of its stack.
+/// The lost images that tasks need, each after the name of its stack.
 fn lost_images(shared: &Shared) -> BTreeSet<(String, String)> {
     let mut lost = BTreeSet::new();
-    for service in shared.store.view().services() {
+    let view = shared.store.view();
+    for service in view.services() {
         let stack = labels(service).and_then(|labels| labels.get(STACK));
         let container = service.spec.as_ref().and_then(|spec| spec.container_spec());
         let (Some(stack), Some(container)) = (stack, container) else {
@@ -83,12 +84,23 @@ fn lost_images(shared: &Shared) -> BTreeSet<(String, String)> {
         let mounts = copied_files::of(container).into_values();
         let of_files = mounts.filter_map(|mount| Some(mount.image?.name));
         for image in of_files.chain(built_image(service).map(str::to_owned)) {
-            if presence(shared, &image) == ImagePresence::Lost {
+            if presence(shared, &image) == ImagePresence::Lost && is_needed_now(&view, service) {
                 lost.insert((stack.clone(), image));
             }
         }
     }
     lost
+}
+
+/// Whether a task has to start on a node that is up. A deployment would also undo a scaling to 0, and cannot help a task that
+/// waits for its node, which may return with the image.
+fn is_needed_now(view: &View, service: &Service) -> bool {
+    view.tasks_by_service(&service.id).any(|task| {
+        let is_waiting = is_live(task) && task.observed_state() < TaskState::Running;
+        let is_rejected = task.observed_state() == TaskState::Rejected;
+        let has_node = view.node(&task.node_id).is_some_and(|node| !is_down(node));
+        has_node && (is_waiting || is_rejected)
+    })
 }
 
 /// The service's image, if a commit has built it.
