@@ -9,6 +9,7 @@ use skep_releases::preview::Preview;
 const COUNTS_PER_LIFETIME: u32 = 20;
 const MIN_COUNT_SECONDS: u32 = 10;
 const MAX_COUNT_SECONDS: u32 = 600;
+const UNCOUNTED_GRACE_SECONDS: u32 = 24 * 3600;
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Step {
@@ -19,7 +20,13 @@ pub(crate) enum Step {
 
 /// `watched_seconds` is for how long this leader has seen the record unchanged, and `now` is its wall clock.
 pub(crate) fn step(preview: &Preview, watched_seconds: u32, now: i64) -> Step {
-    let counted = preview.counted_seconds.unwrap_or(0);
+    let Some(counted) = preview.counted_seconds else {
+        // Only the wall clock knows its age, so it gets some time in which a wrong one can be corrected.
+        let shown = u32::try_from((preview.expires - now).max(0)).unwrap_or(u32::MAX);
+        let left = shown.max(UNCOUNTED_GRACE_SECONDS);
+        let counted_seconds = preview.lifetime_seconds.saturating_sub(left);
+        return Step::StoreCount { counted_seconds };
+    };
     let left = preview.lifetime_seconds.saturating_sub(counted);
     if left > 0 {
         let period = preview.lifetime_seconds / COUNTS_PER_LIFETIME;
@@ -52,6 +59,7 @@ mod tests {
         let mut preview = Preview::default();
         preview.lifetime_seconds = WEEK;
         preview.expires = WEEK.into();
+        preview.counted_seconds = Some(0);
         let mut watched = 0;
         for second in 0..2 * WEEK {
             if second.is_multiple_of(term_seconds) {
@@ -74,6 +82,18 @@ mod tests {
     fn a_clock_that_is_ahead_does_not_shorten_a_preview() {
         for ahead in [0, 10 * i64::from(WEEK)] {
             assert_eq!(removed_after(ahead, u32::MAX), WEEK + 1);
+        }
+    }
+
+    #[test]
+    fn a_preview_without_a_count_keeps_its_time_but_at_least_a_day() {
+        let mut preview = Preview::default();
+        preview.lifetime_seconds = WEEK;
+        preview.expires = WEEK.into();
+        let day = WEEK / 7;
+        for (now, counted_seconds) in [(2 * day, 2 * day), (10 * WEEK, 6 * day)] {
+            let first = step(&preview, 0, now.into());
+            assert_eq!(first, Step::StoreCount { counted_seconds });
         }
     }
 

@@ -25,7 +25,7 @@ pub struct Preview {
     pub lifetime_seconds: u32,
     /// In seconds since 1970.
     pub expires: i64,
-    /// How much of the lifetime the leaders have counted on their monotonic clocks.
+    /// How much of the lifetime the leaders have counted on their monotonic clocks. 0.3.0 has stored none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub counted_seconds: Option<u32>,
     /// For each volume that it has mounted, whether that existed before.
@@ -176,7 +176,7 @@ pub(crate) fn renew<'a>(
         ..Preview::default()
     });
     preview.lifetime_seconds = lifetime_seconds;
-    preview.counted_seconds = None;
+    preview.counted_seconds = Some(0);
     preview.expires = tx.now().seconds + i64::from(lifetime_seconds);
     for spec in specs {
         preview.mark_volumes(tx, spec)?;
