@@ -20,7 +20,6 @@ pub(super) fn open(at: &Path, flags: OFlags) -> io::Result<File> {
 
 /// Fails on a full disk before the content changes. A partly written file would count as a container's data, and stay.
 pub(super) fn reserve(file: &File, bytes: u64) -> io::Result<()> {
-    skep_files::reserve::check(file, bytes.saturating_sub(file.metadata()?.len()))?;
     match rustix::fs::fallocate(file, FallocateFlags::KEEP_SIZE, 0, bytes) {
         // The others mean an empty file, or a file system that cannot reserve space.
         Err(error @ (Errno::NOSPC | Errno::DQUOT)) => Err(error.into()),

@@ -66,6 +66,12 @@ impl Users {
         Some(Arc::clone(&self.0.lock().get(source)?.last()?.task))
     }
 
+    fn has_earlier_version(&self, source: &str, than: &Task) -> bool {
+        let all = self.0.lock();
+        let mut users = all.get(source).into_iter().flatten();
+        users.any(|user| is_earlier_version(&user.task, than))
+    }
+
     fn set_problem(&self, source: &str, task: &Task, problem: Option<Degradation>) {
         let mut all = self.0.lock();
         let mut users = all.get_mut(source).into_iter().flatten();
@@ -89,7 +95,9 @@ pub(in crate::engine) async fn restore_after(
     };
     for source in sources {
         let newest = host.file_users.newest(&source);
-        let Some(user) = newest.filter(|user| is_job || is_earlier_version(user, ended)) else {
+        // The newest user may be of another service. Its version is the one from before this task.
+        let is_due = is_job || host.file_users.has_earlier_version(&source, ended);
+        let Some(user) = newest.filter(|_| is_due) else {
             continue;
         };
         let copied = if is_job {

@@ -38,6 +38,8 @@ pub(super) fn run_with_checkpoints(
     let tree = Tree::open(volume)?;
     rustix::fs::flock(&tree.0, FlockOperation::LockExclusive)?;
     create_directories(volume, mount.parent().unwrap_or(mount))?;
+    // What fits into a secret is no bulk write, and a task needs it to restart on a disk that is nearly full.
+    let is_bulk = matches!(source, Some(Source::Layer(_)));
     let Some(version) = source.map(Source::open).transpose()? else {
         return create_directories(volume, mount).map(|()| Vec::new());
     };
@@ -56,7 +58,7 @@ pub(super) fn run_with_checkpoints(
             .collect());
     }
     // A full disk fails here, before the mount changes.
-    if let Err(error) = stage(&tree, &staging, mount, &plan, &version) {
+    if let Err(error) = stage(&tree, &staging, mount, &plan, &version, is_bulk) {
         let _ = fs::remove_dir_all(&staging);
         return Err(error);
     }
@@ -94,6 +96,7 @@ fn stage(
     mount: &Path,
     plan: &Plan,
     version: &Version,
+    is_bulk: bool,
 ) -> io::Result<()> {
     fs::create_dir(staging)?;
     let syncs_each = plan.changes.len() <= MAX_SINGLE_SYNCS;
@@ -112,14 +115,19 @@ fn stage(
         }
         if plan.overwritten.as_ref() == Some(path) {
             // With both contents, the next sync can tell a half-written file from a container's.
-            create_file(&staging.join(OLD_CONTENT), &mut tree.open_file(path)?)?.sync_all()?;
+            create_file(
+                &staging.join(OLD_CONTENT),
+                &mut tree.open_file(path)?,
+                is_bulk,
+            )?
+            .sync_all()?;
             staged = staging.join(NEW_CONTENT);
         }
         let entry = if wanted.is_dir() {
             fs::create_dir(&staged)?;
             open(&staged, OFlags::DIRECTORY)?
         } else {
-            create_file(&staged, &mut read()?)?
+            create_file(&staged, &mut read()?, is_bulk)?
         };
         set_attributes(&entry, change, wanted, &|| Ok(()))?;
         if syncs_each {
@@ -134,9 +142,13 @@ fn stage(
     }
 }
 
-fn create_file(path: &Path, content: &mut impl io::Read) -> io::Result<File> {
-    let file = open(path, OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL)?;
-    io::copy(content, &mut skep_files::reserve::Writer(&file))?;
+fn create_file(path: &Path, content: &mut impl io::Read, is_bulk: bool) -> io::Result<File> {
+    let mut file = open(path, OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL)?;
+    if is_bulk {
+        io::copy(content, &mut skep_files::reserve::Writer(&file))?;
+    } else {
+        io::copy(content, &mut file)?;
+    }
     Ok(file)
 }
 
