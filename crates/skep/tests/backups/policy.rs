@@ -191,13 +191,23 @@ fn a_password_stays_while_a_local_volume_on_any_node_names_it() {
             (kinds.join(" ") == expected).then_some(()).ok_or(listed)
         });
     };
+    skep(&cluster.hosts[3], "volume create plain").ok();
     let create = "volume create --label skep.backup.secret=keys photos";
     skep(&cluster.hosts[3], create).ok();
     await_users(&cluster.hosts[0], "volumes");
     let refused = cluster.hosts[0].docker(&["secret", "rm", "keys"]).refused();
     assert!(refused.contains("volume: photos on "), "{refused}");
 
-    skep(&cluster.hosts[3], "volume rm photos").ok();
+    // A mount's label outlasts its service.
+    let mount = "src=plain,dst=/data,volume-label=skep.backup.secret=keys";
+    let create =
+        format!("service create -d --name db --replicas 0 --no-resolve-image --mount {mount} none");
+    skep(&cluster.hosts[0], &create).ok();
+    skep(&cluster.hosts[0], "service rm db").ok();
+    let refused = cluster.hosts[0].docker(&["secret", "rm", "keys"]).refused();
+    assert!(refused.contains("plain"), "{refused}");
+
+    skep(&cluster.hosts[3], "volume rm photos plain").ok();
     await_users(&cluster.hosts[0], "");
     cluster.hosts[4].stop();
     await_users(&cluster.hosts[0], "nodes");

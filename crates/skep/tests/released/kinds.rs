@@ -13,7 +13,11 @@ use crate::released::features::skep;
 use crate::released::{NEWEST_RELEASE, archive, tar};
 
 /// The kinds that were added since the newest release. The next one has to record them.
-const UNRELEASED: &[&str] = &["skep.data-format", "skep.removed-services"];
+const UNRELEASED: &[&str] = &[
+    "skep.backup-last-mount",
+    "skep.data-format",
+    "skep.removed-services",
+];
 
 #[test]
 fn every_kind_of_record_is_in_an_archive_or_unreleased() {

@@ -4,6 +4,7 @@
 //! **Invariants.** A node reads and writes only the runs of volumes of which it has a replica or a task.
 
 pub mod deployed;
+mod last_mounts;
 pub mod lost_nodes;
 mod secrets;
 mod service;

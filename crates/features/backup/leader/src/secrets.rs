@@ -4,16 +4,18 @@ use std::collections::BTreeMap;
 
 use skep_lease::replica_set::mounts;
 use skep_lease::{ReplicaSet, VolumeRecord as _};
+use skep_manager::Reference;
 use skep_manager::local_data::Inventory;
 use skep_manager::support::newest_secret;
 use skep_manager::volumes::replicated::{host, volume_mounts};
-use skep_manager::{Reference, is_dockerd};
 use skep_objects::problems::{Level, Problem, Subject};
 use skep_objects::swarmkit::{NodeRole, Secret};
 use skep_objects::{BACKUP_SECRET_LABEL, VERSION_OF_LABEL};
 use skep_store::records::UnreadableRecord;
 use skep_store::{StoreObject as _, View};
 use tonic::Status;
+
+use crate::last_mounts;
 
 /// A secret without it cannot be the only key to a repository.
 const PASSWORD_VARIABLE: &[u8] = b"RESTIC_PASSWORD";
@@ -41,6 +43,7 @@ pub(super) fn references(view: &View) -> Vec<Reference> {
     });
     of_services
         .chain(of_volumes)
+        .chain(last_mounts::references(view))
         .chain(of_nodes(view))
         .collect()
 }
@@ -49,13 +52,16 @@ pub(super) fn references(view: &View) -> Vec<Reference> {
 fn of_nodes(view: &View) -> Vec<Reference> {
     let mut references = Vec::new();
     let mut silent = Vec::new();
-    for node in view.nodes().filter(|node| !is_dockerd(node)) {
+    for node in view.nodes().filter(|node| !node.runs_dockerd()) {
         // One that cannot be read says nothing.
         let inventory = Inventory::of(view, &node.id).ok().flatten();
         let is_current = inventory.as_ref().is_some_and(|own| !own.is_outdated);
         let secrets = inventory.and_then(|own| own.backup_secrets);
         if !is_current || secrets.is_none() {
-            let name = format!("{} (which has not said what its volumes need)", host(node));
+            let name = format!(
+                "{} (which has not said what its volumes need: start, upgrade or remove it)",
+                host(node)
+            );
             silent.push(Subject::new("nodes", &node.id, &name));
         }
         for (volume, secret) in secrets.unwrap_or_default() {

@@ -16,7 +16,7 @@ use skep_supervisor::{ServiceError, StatusHandle};
 use tonic::service::RoutesBuilder;
 use tonic::{Request, Response, Status};
 
-use crate::{lost_nodes, secrets, states};
+use crate::{last_mounts, lost_nodes, secrets, states};
 
 /// Answers the nodes that back volumes up.
 #[derive(Debug, Clone)]
@@ -61,7 +61,17 @@ impl LeaderService for VolumeBackups {
 }
 
 impl WriteHooks for VolumeBackups {
+    fn on_service_change(
+        &self,
+        tx: &mut Tx,
+        id: &str,
+        _old: Option<&Service>,
+    ) -> Result<(), ControlError> {
+        Ok(last_mounts::note_change(tx, id)?)
+    }
+
     fn on_service_removal(&self, tx: &mut Tx, service: &Service) -> Result<(), TxError> {
+        last_mounts::note_removal(tx, service)?;
         states::remove_of(tx, &service.id)
     }
 
@@ -86,6 +96,7 @@ impl Diagnostics for VolumeBackups {
     fn unreadable_records(&self, view: &View) -> Vec<UnreadableRecord> {
         let unreadable = [
             states::LastRun::unreadable(view),
+            last_mounts::LastMount::unreadable(view),
             KeptBackups::unreadable(view),
             Replacement::unreadable(view),
         ];
