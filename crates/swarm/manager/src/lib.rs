@@ -65,7 +65,6 @@ pub use leader_call::call_leader;
 pub use logbroker::DeliveryProgress;
 pub use manager::{Manager, ManagerConfig, ManagerError, ManagerExit, NewCluster};
 pub use manager_programs::{dockerd_refusal, outdated_refusal};
-pub use node_change::is_dockerd;
 pub use orchestrator::rebalance::RebalanceRequest;
 pub use plugin_records::plugin_allocation;
 pub use records::RecordClient;

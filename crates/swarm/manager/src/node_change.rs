@@ -24,10 +24,6 @@ fn state_and_address(node: &Node) -> Option<(i32, &str)> {
     Some((status.state, &status.addr))
 }
 
-pub fn is_dockerd(node: &Node) -> bool {
-    node.runs_dockerd()
-}
-
 #[cfg(test)]
 mod tests {
     use skep_objects::swarmkit::{

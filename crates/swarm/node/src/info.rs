@@ -50,7 +50,7 @@ impl SwarmNode {
     /// Whether this is a manager of a swarm in which each node gets images from the others. Those that run dockerd do not.
     pub fn hands_images_on(&self) -> bool {
         let view = self.view();
-        view.is_ok_and(|view| !view.nodes().any(|node| skep_manager::is_dockerd(node)))
+        view.is_ok_and(|view| !view.nodes().any(|node| node.runs_dockerd()))
     }
 
     /// This node's identity; `None` outside a swarm.

@@ -7,7 +7,6 @@ use http::{Method, StatusCode};
 use skep_async::Backoff;
 use skep_client::{CliError, Client};
 use skep_image::OWN_REGISTRY;
-use skep_manager::is_dockerd;
 use skep_node::SwarmNode;
 use skep_objects::reference::{Reference, is_digest};
 use skep_objects::swarmkit::{Node, node_status::State};
@@ -46,7 +45,7 @@ pub(crate) async fn forward(
     );
     let others = view
         .nodes()
-        .filter(|it| Some(&it.id) != own.as_ref() && !is_dockerd(it) && is_ready(it));
+        .filter(|it| Some(&it.id) != own.as_ref() && !it.runs_dockerd() && is_ready(it));
     let others: Vec<String> = others.map(|it| it.id.clone()).collect();
     let answers = join_all(
         others

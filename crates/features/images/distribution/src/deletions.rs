@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 use serde::{Deserialize, Serialize};
 use skep_client::{Client, ImageSender};
 use skep_image::{Images, OWN_REGISTRY, Repository};
-use skep_manager::{RecordClient, is_dockerd};
+use skep_manager::RecordClient;
 use skep_node::SwarmNode;
 use skep_objects::swarmkit::node_status::State;
 use skep_store::Watch;
@@ -67,7 +67,7 @@ impl Deletion {
         let (view, own) = (node.view()?, node.node_id());
         let others = view
             .nodes()
-            .filter(|it| Some(&it.id) != own.as_ref() && !is_dockerd(it));
+            .filter(|it| Some(&it.id) != own.as_ref() && !it.runs_dockerd());
         let (ready, down): (Vec<_>, Vec<_>) = others.partition(|it| {
             it.status
                 .as_ref()

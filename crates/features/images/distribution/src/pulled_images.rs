@@ -10,7 +10,7 @@ use skep_async_trait::async_trait;
 use skep_images_leader::ImagesLeader;
 use skep_manager::registries::credentials_of;
 use skep_manager::support::{availability, has_platform, meets_constraints};
-use skep_manager::{Diagnostics, LeaderService, ReadHooks, Term, WriteHooks, is_dockerd};
+use skep_manager::{Diagnostics, LeaderService, ReadHooks, Term, WriteHooks};
 use skep_objects::skep_v1::{HostLoad, NodeLoad};
 use skep_objects::swarmkit::node_spec::Availability;
 use skep_objects::swarmkit::node_status::State;
@@ -209,7 +209,7 @@ fn eligible_nodes(view: &View, copy: &SingleCopy, loads: &[NodeLoad]) -> Vec<(St
         node.id() != copy.node_id
             && state == Some(State::Ready)
             && availability(node) == Availability::Active
-            && !is_dockerd(node)
+            && !node.runs_dockerd()
             && meets_constraints(node, &copy.task)
             && has_platform(node, &copy.task)
     };

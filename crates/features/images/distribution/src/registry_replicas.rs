@@ -12,7 +12,6 @@ use futures::TryStreamExt as _;
 use skep_client::{Blob, CliError, Client, ImageSender, streamed};
 use skep_image::{Images, OWN_REGISTRY, Repository};
 use skep_images_leader::tags;
-use skep_manager::is_dockerd;
 use skep_node::SwarmNode;
 use skep_objects::swarmkit::node_status::State;
 use skep_supervisor::StatusHandle;
@@ -132,7 +131,7 @@ impl RegistryReplicas {
         let own = self.node.node_id();
         let (mut present, mut away) = (Vec::new(), BTreeMap::new());
         let others = view.nodes().filter(|node| Some(&node.id) != own.as_ref());
-        for node in others.filter(|node| !is_dockerd(node)) {
+        for node in others.filter(|node| !node.runs_dockerd()) {
             let is_ready = node.status.as_ref().map(|status| status.state()) == Some(State::Ready);
             let since = known.away.get(&node.id).copied();
             let since = since.unwrap_or_else(Instant::now);

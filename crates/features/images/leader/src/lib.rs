@@ -16,7 +16,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
-use skep_manager::is_dockerd;
 use skep_manager::local_data::DataMove;
 use skep_objects::skep_v1::{AdmitRequest, LastCopiesRequest, LastCopy, PartHolder};
 use skep_objects::swarmkit::TaskSpec;
@@ -85,7 +84,7 @@ impl ImageParts {
         let holders = self.holders();
         let is_ready = |node: &Node| {
             let status = node.status.as_ref().map(|status| status.state());
-            status == Some(State::Ready) && !is_dockerd(node)
+            status == Some(State::Ready) && !node.runs_dockerd()
         };
         let mut ready = view.nodes().filter(|node| is_ready(node));
         ready.all(|node| holders.knows(&node.id))

@@ -3,7 +3,7 @@
 use skep_api::{ImagePresence, LocateImage};
 use skep_async_trait::async_trait;
 use skep_manager::support::{LeaderPart, is_down};
-use skep_manager::{Diagnostics, LeaderService, ReadHooks, Sessions, Term, WriteHooks, is_dockerd};
+use skep_manager::{Diagnostics, LeaderService, ReadHooks, Sessions, Term, WriteHooks};
 use skep_rpc::skep_v1::images_server::ImagesServer as ImagesGrpc;
 use skep_store::records::{Record as _, UnreadableRecord};
 use skep_store::{Store, View};
@@ -44,7 +44,7 @@ impl LocateImage for ImagesLeader {
         let view = parts.store.view();
         let nodes = view
             .nodes()
-            .filter(|node| !is_down(node) && !is_dockerd(node));
+            .filter(|node| !is_down(node) && !node.runs_dockerd());
         parts
             .holders()
             .presence(&part, nodes.map(|node| node.id.as_str()))

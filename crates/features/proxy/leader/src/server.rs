@@ -10,7 +10,7 @@ use futures::{Stream, StreamExt as _};
 use parking_lot::Mutex;
 use skep_grpc::Streaming;
 use skep_manager::volumes::replicated::host;
-use skep_manager::{Sessions, is_dockerd, support::LeaderPart};
+use skep_manager::{Sessions, support::LeaderPart};
 use skep_objects::skep_v1::{FrontAck, FrontCertificates, FrontSites, FrontState};
 use skep_objects::swarmkit::{Node, node_status::State};
 use skep_rpc::{caller_of, skep_v1::front_server};
@@ -183,7 +183,7 @@ impl FrontStates {
             let is_behind = |node: &Node| match self.nodes.lock().get(&node.id) {
                 Some(known) => *known < version,
                 None => {
-                    !is_dockerd(node)
+                    !node.runs_dockerd()
                         && node
                             .status
                             .as_ref()
@@ -206,7 +206,7 @@ impl FrontStates {
         let is_current = |node: &Node| known.get(&node.id).is_some_and(|known| *known >= version);
         let behind = view
             .nodes()
-            .filter(|node| !is_dockerd(node) && !is_current(node));
+            .filter(|node| !node.runs_dockerd() && !is_current(node));
         behind.map(|node| host(node).to_owned()).collect()
     }
 

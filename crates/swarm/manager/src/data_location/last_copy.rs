@@ -13,7 +13,6 @@ use super::names::{Read, describe, hostname, is_group};
 use super::search::{new_claim, unused_copies};
 use super::slot::DataSlot;
 use super::takeover::Takeover;
-use crate::node_change::is_dockerd;
 use crate::volumes::replicated::state;
 
 #[derive(Debug)]
@@ -42,7 +41,7 @@ pub(super) fn find(
     let mut dockerds = Vec::new();
     let mut unasked = BTreeSet::new();
     for node in view.nodes().filter(|node| is_allowed(node)) {
-        if is_dockerd(node) {
+        if node.runs_dockerd() {
             dockerds.push(&**node);
         } else if state(node) == State::Down {
             unasked.insert(node.id.clone());
@@ -56,7 +55,7 @@ pub(super) fn find(
     let newest = copies.find(|(node, content)| {
         let is_current = view
             .node(node)
-            .is_some_and(|node| is_allowed(node) && !is_dockerd(node));
+            .is_some_and(|node| is_allowed(node) && !node.runs_dockerd());
         is_current && !content.is_empty
     });
     let (node, changed) = match (newest, dockerds.as_slice()) {

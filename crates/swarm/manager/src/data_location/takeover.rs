@@ -15,7 +15,6 @@ use super::inventory::Inventory;
 use super::names::{Read, is_group};
 use super::search::new_claim;
 use super::slot::DataSlot;
-use crate::node_change::is_dockerd;
 use crate::transitions::is_live;
 
 const NAME: &str = "skep-takeover";
@@ -66,7 +65,7 @@ pub async fn begin_term(
     // A dockerd that has led is still described as one, because only a later leader can store anything else.
     let has_dockerd_manager = view
         .nodes()
-        .any(|node| node.role() == NodeRole::Manager && is_dockerd(node));
+        .any(|node| node.role() == NodeRole::Manager && node.runs_dockerd());
     let known = known.unwrap_or_default();
     if has_dockerd_manager && known.term < previous_term {
         let takeover = renew_claims(store, term).await?;

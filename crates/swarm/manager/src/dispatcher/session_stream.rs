@@ -11,7 +11,6 @@ use tonic::Status;
 use tracing::debug;
 
 use super::{ClusterInfo, Dispatcher, sessions::Session};
-use crate::node_change::is_dockerd;
 
 /// The stream of one session.
 struct SessionStream {
@@ -67,7 +66,7 @@ impl SessionStream {
         let info = self.cluster.borrow_and_update().clone();
         let view = self.dispatcher.store.view();
         let mut managers = self.managers.borrow_and_update().clone();
-        if !is_dockerd(&node) {
+        if !node.runs_dockerd() {
             discourage_dockerds(&mut managers, &view);
         }
         Ok(SessionMessage {
@@ -120,7 +119,7 @@ fn discourage_dockerds(managers: &mut [WeightedPeer], view: &skep_store::View) {
     for manager in managers {
         let peer = manager.peer.as_ref();
         let node = peer.and_then(|peer| view.node(&peer.node_id));
-        if node.is_some_and(|node| is_dockerd(node)) {
+        if node.is_some_and(|node| node.runs_dockerd()) {
             manager.weight = -manager.weight;
         }
     }

@@ -10,7 +10,6 @@ use skep_store::View;
 use tokio::time::Instant;
 
 use super::object_reports::{ObjectCauses, ObjectProblems};
-use crate::is_dockerd;
 use crate::volumes::replicated::{host, state};
 
 /// Nodes report their load every 15 seconds.
@@ -66,7 +65,8 @@ impl NodeHealth {
 
     /// Nodes with the same cause share a problem. A node that is down is a problem already.
     pub fn problems(&mut self, view: &View) -> Vec<Problem> {
-        let reports = |node: &Node| state(node) == node_status::State::Ready && !is_dockerd(node);
+        let reports =
+            |node: &Node| state(node) == node_status::State::Ready && !node.runs_dockerd();
         self.nodes
             .retain(|id, _| view.node(id).is_some_and(|node| reports(node)));
         let (mut silent, mut by_cause) = (Vec::new(), BTreeMap::<_, Vec<Subject>>::new());

@@ -8,8 +8,6 @@ use skep_store::raft::{RaftNode, SnapshotPolicy};
 use skep_store::{Event, Object, Store, View};
 use tracing::info;
 
-use crate::node_change::is_dockerd;
-
 /// Runs until the store is closed.
 pub(super) async fn follow(store: Store, node: RaftNode) {
     let (view, mut watch) = store.watch();
@@ -73,7 +71,7 @@ fn is_mixed(view: &View) -> bool {
 
 /// Whether the node is a manager that runs dockerd.
 fn is_foreign(node: &Node) -> bool {
-    node.role() == NodeRole::Manager && is_dockerd(node)
+    node.role() == NodeRole::Manager && node.runs_dockerd()
 }
 
 #[cfg(test)]

@@ -22,7 +22,6 @@ use tonic::Status;
 
 pub use server::ResourceServer;
 
-use crate::node_change::is_dockerd;
 use crate::orchestrator::slot::is_live;
 
 /// The most containers that one node may attach.
@@ -118,7 +117,7 @@ pub fn attach(
     });
     // A dockerd waits for the task to start, so one from before its restart or a rollback is of no use to it.
     let needs_new_task =
-        container_id.is_empty() || view.node(node).is_some_and(|it| is_dockerd(it));
+        container_id.is_empty() || view.node(node).is_some_and(|it| it.runs_dockerd());
     if let Some((task, _)) = known.filter(|_| !needs_new_task) {
         let status = task
             .status

@@ -4,7 +4,6 @@ mod missing_data;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use skep_manager::is_dockerd;
 use skep_manager::local_data::{
     Claim, DataMove, DataSlot, DataUse, NodeVolume, argument_for, describe, hostname, is_in_doubt,
     tasks_with,
@@ -45,7 +44,7 @@ pub fn all(view: &View) -> Vec<Problem> {
     // A dockerd may lead, and have placed the tasks elsewhere since the claims were made.
     let has_dockerd_manager = view
         .nodes()
-        .any(|node| node.role() == NodeRole::Manager && is_dockerd(node));
+        .any(|node| node.role() == NodeRole::Manager && node.runs_dockerd());
     let strays = by_source
         .iter()
         .filter(|_| !has_dockerd_manager)

@@ -118,7 +118,7 @@ pub async fn find_sources(daemon: &Daemon, name: &str, driver: &mut proto::Drive
     let is_ruled_out = |node: &proto::Node| {
         state(node) == State::Down && from.is_some_and(|it| it != node.id && it != host(node))
     };
-    nodes.retain(|node| !skep_manager::is_dockerd(node) && !is_ruled_out(node));
+    nodes.retain(|node| !node.runs_dockerd() && !is_ruled_out(node));
     let answers = futures::stream::iter(nodes).map(|node| source_on(daemon, node, name));
     let answers = answers.buffer_unordered(CONCURRENT_NODES);
     let sources: Vec<Option<Source>> = answers.try_collect().await?;

@@ -77,7 +77,7 @@ pub(super) async fn other_node_with(
     let mut nodes = ask!(manager, list_nodes, proto::ListNodesRequest::default())?.nodes;
     nodes.retain(|node| {
         let is_down = node.status.as_ref().map(|it| it.state()) == Some(State::Down);
-        !is_down && Some(&node.id) != own.as_ref() && !skep_manager::is_dockerd(node)
+        !is_down && Some(&node.id) != own.as_ref() && !node.runs_dockerd()
     });
     only_node_with(daemon, nodes, name).await
 }

@@ -11,12 +11,12 @@ use super::{
 use crate::endpoints::table::{
     data_path_address, is_ingress, node_endpoint, node_networks, task_networks,
 };
-use crate::node_change::{is_dockerd, is_down};
+use crate::node_change::is_down;
 
 impl Hub {
     pub(super) fn set_node(&mut self, node: &Node) {
         self.note_presence(node);
-        let dockerd = is_dockerd(node).then(|| data_path_address(node));
+        let dockerd = node.runs_dockerd().then(|| data_path_address(node));
         self.set_dockerd(&node.id, dockerd);
         for network in node_networks(node) {
             let Some(endpoint) = node_endpoint(node, network) else {

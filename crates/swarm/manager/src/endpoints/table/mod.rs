@@ -21,7 +21,6 @@ use skep_store::{StoreObject, View};
 use skep_template::task::{TaskContext, task_name};
 
 use crate::named::proxied_ports;
-use crate::node_change::is_dockerd;
 
 pub use skep_objects::{DATA_PATH_LABEL, WIREGUARD_LABEL};
 /// The prefix of the service labels that nodes receive.
@@ -74,7 +73,7 @@ pub fn task_endpoint(
             .as_ref()
             .is_some_and(|status| status.state() != node_status::State::Down)
     });
-    let is_dockerd = node.is_some_and(|node| is_dockerd(node));
+    let is_dockerd = node.is_some_and(|node| node.runs_dockerd());
     let is_reachable = task.observed_state() == TaskState::Running
         || serves_while_starting(view, task, attachment);
     let serves = is_last || up && is_reachable && !is_leaving(task);
@@ -268,7 +267,7 @@ pub fn node_endpoint(node: &Node, network: &str) -> Option<NodeEndpoint> {
             .collect(),
         node_addr: data_path_address(node),
         wireguard_public_key: wireguard_key(node),
-        is_dockerd: is_dockerd(node),
+        is_dockerd: node.runs_dockerd(),
         source_addrs: source_addresses(node),
     })
 }
