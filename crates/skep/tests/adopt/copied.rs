@@ -84,7 +84,10 @@ fn skep_keeps_running_when_dockers_disk_is_too_small_for_a_rollback() {
         let size = (disk.f_blocks - disk.f_bfree) * disk.f_frsize + (megabytes << 20);
         mount(&["-o", &format!("remount,size={size}")], &host.at("docker"));
     };
-    for (megabytes, why) in [(8, "and the rollback needs 32"), (64, "No space left")] {
+    for (megabytes, why) in [
+        (8, "and the rollback needs 32"),
+        (64, "space left on device"),
+    ] {
         leave_free(megabytes);
         let refused = host.adoption(&["--undo"]).output().unwrap();
         let said = String::from_utf8_lossy(&refused.stderr);

@@ -31,6 +31,12 @@ fn bulk_writes_stop_at_the_reserve_but_a_sized_volume_has_none() {
     checked::skep(host, "volume create -d skep -o size=32m sized");
     let line = format!("run -d --name user -v sized:/data {IMAGE} sleep 1000");
     checked::skep(host, &line);
+    // Random bytes, which a backup cannot compress.
+    let fill = "dd if=/dev/urandom of=/data/file bs=1M count=4";
+    checked::skep(
+        host,
+        &format!("run --rm -v plain:/data {IMAGE} busybox {fill}"),
+    );
     let reserve_bytes = Space::of(&root).unwrap().reserve_bytes();
     leave_free(host, reserve_bytes + (1 << 20));
 
@@ -38,6 +44,16 @@ fn bulk_writes_stop_at_the_reserve_but_a_sized_volume_has_none() {
     let said = host.docker_with_input(&["import", "-", "big:1"], &archive);
     let said = format!("{}{}", said.stdout, said.stderr);
     assert!(said.contains("no space left on device"), "{said}");
+
+    let password = host.dir.join("password");
+    fs::write(&password, "secret").unwrap();
+    let backup = format!(
+        "volume backup --password-file {} plain {}",
+        password.display(),
+        root.join("backups").display()
+    );
+    let refusal = skep(host, &backup).refused();
+    assert!(refusal.contains("besides its reserve"), "{refusal}");
 
     let volume = root.join("volumes/sized/_data");
     let free_bytes = Space::of(&volume).unwrap().free_bytes;

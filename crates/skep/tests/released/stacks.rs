@@ -91,6 +91,12 @@ pub fn await_recorded_answers(lab: &Lab, paths: &[&str]) -> Value {
 
 fn answers_are_as_they_were(lab: &Lab) {
     let manager = &lab.hosts[0];
+    // Until then the node counts as a user of every backup password.
+    eventually("each node has said which secrets its volumes need", || {
+        let references = get(manager, "/swarm/references").to_string();
+        let is_complete = !references.contains("has not said");
+        is_complete.then_some(()).ok_or(references)
+    });
     let recorded = await_recorded_answers(lab, &ANSWERS);
     let history = get(manager, "/history");
     let old_events = recorded["/history"].as_array().unwrap();

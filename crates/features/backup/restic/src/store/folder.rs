@@ -76,6 +76,10 @@ impl Store for Folder {
     }
 
     fn write(&self, kind: FileKind, name: &str, content: &[u8]) -> io::Result<()> {
+        // The folder may be on the disk of the volumes. Locks and indexes are small, and a prune needs them to free space.
+        if matches!(kind, FileKind::Pack) {
+            skep_files::reserve::check(fs::File::open(&self.0)?, content.len() as u64)?;
+        }
         let path = self.0.join(kind.path(name));
         let mut file = NewFile::create_shared(&path, 0o600)?;
         file.write_all(content)?;
