@@ -15,6 +15,7 @@ pub const NO_SPACE: &str = "no space left on device";
 
 const RESERVE_PERCENT: u64 = 5;
 const MAX_RESERVE_BYTES: u64 = 512 << 20;
+const SMALL_COPY_BYTES: u64 = 1 << 20;
 
 /// A file system, as `df` counts it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,9 +24,17 @@ pub struct Space {
     pub free_bytes: u64,
 }
 
-/// Writes content of unknown size to a file, with a [`check`] before each part.
-#[derive(Debug)]
-pub struct Writer<'a>(pub &'a File);
+/// The writes of one copy that a task may need to start, such as the files of a new volume. It is a bulk write only after
+/// its first MiB, so that a few small files do not keep a database from restarting.
+#[derive(Debug, Default)]
+pub struct CopyBudget {
+    written_bytes: u64,
+}
+
+struct Writer<'a> {
+    file: &'a File,
+    budget: &'a mut CopyBudget,
+}
 
 impl Space {
     pub fn of(path: &Path) -> io::Result<Self> {
@@ -63,14 +72,30 @@ impl Space {
     }
 }
 
+impl CopyBudget {
+    /// Like [`check`].
+    pub fn check(&mut self, file: &File, bytes: u64) -> io::Result<()> {
+        self.written_bytes = self.written_bytes.saturating_add(bytes);
+        if self.written_bytes <= SMALL_COPY_BYTES {
+            return Ok(());
+        }
+        check(file, bytes)
+    }
+
+    /// Writes content of unknown size, with a check before each part.
+    pub fn copy(&mut self, content: &mut impl io::Read, file: &File) -> io::Result<u64> {
+        io::copy(content, &mut Writer { file, budget: self })
+    }
+}
+
 impl Write for Writer<'_> {
     fn write(&mut self, part: &[u8]) -> io::Result<usize> {
-        check(self.0, part.len() as u64)?;
-        self.0.write(part)
+        self.budget.check(self.file, part.len() as u64)?;
+        self.file.write(part)
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        self.0.flush()
+        self.file.flush()
     }
 }
 

@@ -55,6 +55,13 @@ fn bulk_writes_stop_at_the_reserve_but_a_sized_volume_has_none() {
     let refusal = skep(host, &backup).refused();
     assert!(refusal.contains("besides its reserve"), "{refusal}");
 
+    // Within the reserve, a container still gets a small volume from its image.
+    leave_free(host, reserve_bytes / 2);
+    checked::skep(
+        host,
+        &format!("run --rm -v small:/etc {IMAGE} ls /etc/passwd"),
+    );
+
     let volume = root.join("volumes/sized/_data");
     let free_bytes = Space::of(&volume).unwrap().free_bytes;
     skep_files::reserve::check(fs::File::open(volume).unwrap(), free_bytes).unwrap();

@@ -9,6 +9,7 @@ use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 
 use skep_files::FileError;
+use skep_files::reserve::CopyBudget;
 
 use super::file::{self, Policy};
 
@@ -20,6 +21,7 @@ pub struct TreeCopy<'a> {
     on_fallback: Option<&'a mut dyn FnMut(u64)>,
     /// Copies of files with several hard links, by device and inode, once there are any.
     hard_links: HashMap<(u64, u64), Option<PathBuf>>,
+    budget: CopyBudget,
 }
 
 impl<'a> TreeCopy<'a> {
@@ -29,6 +31,7 @@ impl<'a> TreeCopy<'a> {
             policy: Policy::Exact,
             on_fallback: Some(on_fallback),
             hard_links: HashMap::new(),
+            budget: CopyBudget::default(),
         }
     }
 
@@ -38,6 +41,7 @@ impl<'a> TreeCopy<'a> {
             policy: Policy::Lenient,
             on_fallback: None,
             hard_links: HashMap::new(),
+            budget: CopyBudget::default(),
         }
     }
 
@@ -85,7 +89,7 @@ impl<'a> TreeCopy<'a> {
             None => self.on_fallback.is_some() && try_link(from, to)?,
         };
         if !is_linked {
-            file::copy(from, to, meta, self.policy)?;
+            file::copy(from, to, meta, self.policy, &mut self.budget)?;
             if let Some(on_fallback) = &mut self.on_fallback {
                 on_fallback(meta.len());
             }

@@ -12,6 +12,7 @@ use rustix::fs::{
 };
 use rustix::io::Errno;
 use skep_files::FileError;
+use skep_files::reserve::CopyBudget;
 
 /// The kernel's limit for an extended attribute, and for the list of their names.
 pub const XATTR_BYTES: usize = 64 << 10;
@@ -36,7 +37,13 @@ pub trait IdMapping: std::fmt::Debug {
 }
 
 /// Creates `to` as a copy of `from`, which is not a directory.
-pub fn copy(from: &Path, to: &Path, meta: &Metadata, policy: Policy<'_>) -> Result<(), FileError> {
+pub fn copy(
+    from: &Path,
+    to: &Path,
+    meta: &Metadata,
+    policy: Policy<'_>,
+    budget: &mut CopyBudget,
+) -> Result<(), FileError> {
     let kind = meta.file_type();
     if kind.is_symlink() {
         let target = fs::read_link(from).map_err(FileError::on("read", from))?;
@@ -57,7 +64,7 @@ pub fn copy(from: &Path, to: &Path, meta: &Metadata, policy: Policy<'_>) -> Resu
             .mode(0o600)
             .open(to);
         let target = target.map_err(FileError::on("create", to))?;
-        copy_content(&source, &target).map_err(FileError::on("copy", from))?;
+        copy_content(&source, &target, budget).map_err(FileError::on("copy", from))?;
     } else {
         let node = rustix::fs::FileType::from_raw_mode(meta.mode());
         let mode = Mode::from_raw_mode(meta.mode() & 0o7777);
@@ -68,7 +75,7 @@ pub fn copy(from: &Path, to: &Path, meta: &Metadata, policy: Policy<'_>) -> Resu
 }
 
 /// Uses a reflink where the file system supports it, and otherwise copies and preserves holes.
-fn copy_content(mut source: &File, mut target: &File) -> io::Result<()> {
+fn copy_content(mut source: &File, mut target: &File, budget: &mut CopyBudget) -> io::Result<()> {
     if rustix::fs::ioctl_ficlone(target, source).is_ok() {
         return Ok(());
     }
@@ -85,7 +92,7 @@ fn copy_content(mut source: &File, mut target: &File) -> io::Result<()> {
             Err(Errno::NXIO) => break,
             end => end?,
         };
-        skep_files::reserve::check(target, at - start)?;
+        budget.check(target, at - start)?;
         source.seek(io::SeekFrom::Start(start))?;
         target.seek(io::SeekFrom::Start(start))?;
         io::copy(&mut source.take(at - start), &mut target)?;
@@ -179,7 +186,7 @@ mod tests {
         file.write_all_at(b"middle", 5 << 20).unwrap();
         file.set_len(20 << 20).unwrap();
         let meta = file.metadata().unwrap();
-        copy(&from, &to, &meta, Policy::Exact).unwrap();
+        copy(&from, &to, &meta, Policy::Exact, &mut CopyBudget::default()).unwrap();
         let copied = fs::metadata(&to).unwrap();
         assert_eq!(copied.len(), 20 << 20);
         assert!(copied.blocks() <= meta.blocks(), "{}", copied.blocks());

@@ -190,7 +190,9 @@ impl Primary {
         let volume = &self.volume;
         let is_suspect = std::mem::take(&mut volume.facts.lock().has_disk_error);
         // A stream does not notice it.
-        (is_suspect || self.original.mirror().is_some()) && volume.has_space(0) && self.has_failed()
+        (is_suspect || self.original.mirror().is_some())
+            && volume.has_space_for_changes(0)
+            && self.has_failed()
     }
 
     fn unmount_if_failed(&self) -> Result<(), String> {

@@ -184,7 +184,12 @@ fn receive(
         }
         (false, None) => bytes.saturating_mul(2),
     };
-    if !volume.has_space(needed) {
+    let has_space = if is_whole {
+        volume.has_space(needed)
+    } else {
+        volume.has_space_for_changes(needed)
+    };
+    if !has_space {
         return Err(refuse(
             volume,
             "its disk has no space for the replica: no space left on device".to_owned(),

@@ -262,11 +262,16 @@ impl Volume {
         self.notify.notify_all();
     }
 
-    /// Whether the host's disk is not full, and keeps its reserve if this much more is written.
+    /// Whether the host's disk keeps its reserve if this much more is written, as for a whole replica.
     pub fn has_space(&self, bytes: u64) -> bool {
-        skep_files::reserve::Space::of(&self.place.dir()).is_ok_and(|space| {
-            space.free_bytes >= MIN_FREE_BYTES && (bytes == 0 || space.check(bytes).is_ok())
-        })
+        let space = skep_files::reserve::Space::of(&self.place.dir());
+        self.has_space_for_changes(bytes) && space.is_ok_and(|space| space.check(bytes).is_ok())
+    }
+
+    /// The same for a task's writes, on the primary or on their way to a replica. They may use the reserve.
+    pub fn has_space_for_changes(&self, bytes: u64) -> bool {
+        skep_files::reserve::Space::of(&self.place.dir())
+            .is_ok_and(|space| space.free_bytes >= bytes.saturating_add(MIN_FREE_BYTES))
     }
 
     /// The agent is about to end.

@@ -15,6 +15,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use rustix::fs::{CWD, FileType, Mode};
 use serde::{Deserialize, Serialize};
 use skep_files::FileError;
+use skep_files::reserve::CopyBudget;
 use skep_image::layered_root::is_whiteout;
 use skep_image::tree::file::{self, Policy};
 
@@ -63,6 +64,7 @@ pub(super) struct Mirror<'a> {
     pub copied: &'a mut dyn FnMut(u64),
     /// Copies of files with several hard links, by device and inode.
     pub hard_links: HashMap<(u64, u64), PathBuf>,
+    pub budget: CopyBudget,
 }
 
 impl Mirror<'_> {
@@ -93,7 +95,8 @@ impl Mirror<'_> {
         }
         self.remove_others(to, &wanted)?;
         file::drop_attributes(&view.path(), to)?;
-        file::take_attributes(&view.path(), to, &meta, self.policy(view.is_fixed()))?;
+        let policy = policy(&self.owners, view.is_fixed());
+        file::take_attributes(&view.path(), to, &meta, policy)?;
         self.now.folders.insert(pair);
         Ok(pair)
     }
@@ -166,21 +169,21 @@ impl Mirror<'_> {
         if let Some(copy) = self.hard_links.get(&file).filter(|_| item.meta.nlink() > 1) {
             return Ok(fs::hard_link(copy, new).map_err(FileError::on("link", copy))?);
         }
-        let policy = self.policy(item.location == Location::Below);
-        file::copy(&item.path, new, &item.meta, policy)?;
+        let policy = policy(&self.owners, item.location == Location::Below);
+        file::copy(&item.path, new, &item.meta, policy, &mut self.budget)?;
         if item.meta.is_file() {
             (self.copied)(item.meta.blocks() * 512);
         }
         Ok(())
     }
+}
 
-    /// What is below is Docker's in both folders.
-    fn policy(&self, is_below: bool) -> Policy<'_> {
-        if is_below {
-            Policy::Exact
-        } else {
-            Policy::Mapped(&self.owners)
-        }
+/// What is below is Docker's in both folders.
+fn policy<'a>(owners: &'a Owners<'_>, is_below: bool) -> Policy<'a> {
+    if is_below {
+        Policy::Exact
+    } else {
+        Policy::Mapped(owners)
     }
 }
 

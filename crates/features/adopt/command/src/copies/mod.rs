@@ -17,6 +17,7 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+use skep_files::reserve::CopyBudget;
 use skep_files::{Durability, FileError};
 use skep_image::archive::OwnerMap;
 
@@ -60,6 +61,7 @@ impl Source {
             runs,
             copied: &mut |_| {},
             hard_links: HashMap::new(),
+            budget: CopyBudget::default(),
         };
         let view = View::outward(here, &self.form)?;
         mirror.folder(&view, &self.folder)?;
@@ -115,6 +117,7 @@ pub(crate) fn refresh(
         runs,
         copied,
         hard_links: HashMap::new(),
+        budget: CopyBudget::default(),
     };
     mirror.folder(&View::inward(&source.folder, &source.form)?, &data(copy))?;
     let about = About {

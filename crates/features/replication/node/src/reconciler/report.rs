@@ -25,7 +25,8 @@ impl Reconciler<'_> {
         }
         let lease = volume.state.lock().lease_state.lease().cloned();
         let grows = self.primary.is_some() && volume.options().size.is_none();
-        let full = || (grows && !volume.has_space(0)).then(|| "its disk is full".to_owned());
+        let full =
+            || (grows && !volume.has_space_for_changes(0)).then(|| "its disk is full".to_owned());
         let disk_failure = volume.disk_failure();
         let problem = disk_failure.clone().or(problem).or_else(full);
         let problem = problem.or_else(|| self.growth.problem.clone());

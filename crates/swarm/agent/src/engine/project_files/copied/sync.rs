@@ -8,6 +8,7 @@ use std::os::unix::fs::{PermissionsExt as _, fchown, lchown, symlink};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{FlockOperation, OFlags};
+use skep_files::reserve::CopyBudget;
 use skep_objects::copied_files::{ListedFile, Listing};
 
 use super::plan::{self, Change, Plan};
@@ -38,8 +39,6 @@ pub(super) fn run_with_checkpoints(
     let tree = Tree::open(volume)?;
     rustix::fs::flock(&tree.0, FlockOperation::LockExclusive)?;
     create_directories(volume, mount.parent().unwrap_or(mount))?;
-    // What fits into a secret is no bulk write, and a task needs it to restart on a disk that is nearly full.
-    let is_bulk = matches!(source, Some(Source::Layer(_)));
     let Some(version) = source.map(Source::open).transpose()? else {
         return create_directories(volume, mount).map(|()| Vec::new());
     };
@@ -58,7 +57,7 @@ pub(super) fn run_with_checkpoints(
             .collect());
     }
     // A full disk fails here, before the mount changes.
-    if let Err(error) = stage(&tree, &staging, mount, &plan, &version, is_bulk) {
+    if let Err(error) = stage(&tree, &staging, mount, &plan, &version) {
         let _ = fs::remove_dir_all(&staging);
         return Err(error);
     }
@@ -96,9 +95,9 @@ fn stage(
     mount: &Path,
     plan: &Plan,
     version: &Version,
-    is_bulk: bool,
 ) -> io::Result<()> {
     fs::create_dir(staging)?;
+    let mut budget = CopyBudget::default();
     let syncs_each = plan.changes.len() <= MAX_SINGLE_SYNCS;
     for (index, (path, change)) in plan.changes.iter().enumerate() {
         let Some(wanted) = change.wanted.as_ref().filter(|_| change.is_rewrite()) else {
@@ -118,7 +117,7 @@ fn stage(
             create_file(
                 &staging.join(OLD_CONTENT),
                 &mut tree.open_file(path)?,
-                is_bulk,
+                &mut budget,
             )?
             .sync_all()?;
             staged = staging.join(NEW_CONTENT);
@@ -127,7 +126,7 @@ fn stage(
             fs::create_dir(&staged)?;
             open(&staged, OFlags::DIRECTORY)?
         } else {
-            create_file(&staged, &mut read()?, is_bulk)?
+            create_file(&staged, &mut read()?, &mut budget)?
         };
         set_attributes(&entry, change, wanted, &|| Ok(()))?;
         if syncs_each {
@@ -142,13 +141,13 @@ fn stage(
     }
 }
 
-fn create_file(path: &Path, content: &mut impl io::Read, is_bulk: bool) -> io::Result<File> {
-    let mut file = open(path, OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL)?;
-    if is_bulk {
-        io::copy(content, &mut skep_files::reserve::Writer(&file))?;
-    } else {
-        io::copy(content, &mut file)?;
-    }
+fn create_file(
+    path: &Path,
+    content: &mut impl io::Read,
+    budget: &mut CopyBudget,
+) -> io::Result<File> {
+    let file = open(path, OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL)?;
+    budget.copy(content, &file)?;
     Ok(file)
 }
 
