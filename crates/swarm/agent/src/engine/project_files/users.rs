@@ -10,7 +10,7 @@ use skep_supervisor::{Degradation, Supervisor};
 use tracing::warn;
 
 use super::in_place::save_report::SaveReport;
-use super::{Host, Scope, copied, copy, in_place, sync_copies};
+use super::{Host, Scope, copied, copy, in_place};
 use crate::dependencies::Dependencies;
 
 /// By source, the running tasks that mount it and are not a job's. The last has started last.
@@ -103,7 +103,7 @@ pub(in crate::engine) async fn restore_after(
         let copied = if is_job {
             copy(host, &user, dependencies, Scope::All).await.map(drop)
         } else {
-            sync_copies(host, &user, dependencies).await
+            copied::sync_source(host, &user, dependencies, &source).await
         };
         let problem = copied.err().map(|error| {
             warn!(%error, path = %source, "restoring project files after a failed job failed");

@@ -36,13 +36,35 @@ pub(super) async fn provide(
     dependencies: &Dependencies,
     scope: Scope,
 ) -> Result<Option<Report>, TaskError> {
+    provide_mounts(host, task, dependencies, scope, &|_| true).await
+}
+
+/// Syncs one of the task's [`shared_sources`]. Other tasks may have a newer version of its others.
+pub(super) async fn sync_source(
+    host: &Host,
+    task: &Task,
+    dependencies: &Dependencies,
+    source: &str,
+) -> Result<(), TaskError> {
+    let is_chosen = |mount: &Mount| shared_source(mount) == source;
+    let synced = provide_mounts(host, task, dependencies, Scope::All, &is_chosen);
+    synced.await.map(drop)
+}
+
+async fn provide_mounts(
+    host: &Host,
+    task: &Task,
+    dependencies: &Dependencies,
+    scope: Scope,
+    is_chosen: &(dyn Fn(&Mount) -> bool + Sync),
+) -> Result<Option<Report>, TaskError> {
     let Some(spec) = container_spec(task) else {
         return Ok(None);
     };
     let mut warnings = Vec::new();
     for (mount, copy) in mounts(spec) {
         let is_shared = mount.r#type() == Type::Volume;
-        if scope == Scope::All && !is_shared {
+        if scope == Scope::All && !is_shared || !is_chosen(mount) {
             continue;
         }
         // Also for a volume before it is due, so that the previous task does not stop for a download.
@@ -90,7 +112,11 @@ pub(super) async fn provide(
 pub(super) fn shared_sources(task: &Task) -> impl Iterator<Item = String> {
     let all = container_spec(task).into_iter().flat_map(mounts);
     all.filter(|(mount, _)| mount.r#type() == Type::Volume)
-        .map(|(mount, _)| format!("{}/{}", mount.source, subpath(mount).display()))
+        .map(|(mount, _)| shared_source(mount))
+}
+
+fn shared_source(mount: &Mount) -> String {
+    format!("{}/{}", mount.source, subpath(mount).display())
 }
 
 fn mounts(spec: &ContainerSpec) -> Vec<(&Mount, CopiedMount)> {
