@@ -206,6 +206,12 @@ fn a_password_stays_while_a_local_volume_on_any_node_names_it() {
     skep(&cluster.hosts[0], "service rm db").ok();
     let refused = cluster.hosts[0].docker(&["secret", "rm", "keys"]).refused();
     assert!(refused.contains("plain"), "{refused}");
+    // A new service takes the label over, and then drops its mount.
+    skep(&cluster.hosts[0], &create).ok();
+    let drop_mount = "service update -d --no-resolve-image --mount-rm /data db";
+    skep(&cluster.hosts[0], drop_mount).ok();
+    let refused = cluster.hosts[0].docker(&["secret", "rm", "keys"]).refused();
+    assert!(refused.contains("plain"), "{refused}");
 
     skep(&cluster.hosts[3], "volume rm photos plain").ok();
     await_users(&cluster.hosts[0], "");

@@ -1,6 +1,6 @@
-//! Remembers the backup secret that a removed service's mount gave a local volume.
+//! Remembers the backup secret that a local volume had from a mount which no longer exists.
 //!
-//! A node reports the label with which a volume was created. But a mount's label overrides that, also after its service
+//! A node reports the label with which a volume was created. But a mount's label overrides that, also after the mount
 //! is gone, so the newest backups may need this secret.
 
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use skep_objects::swarmkit::Service;
 use skep_store::records::{Json, NamedRecord, Record};
 use skep_store::{Tx, TxError, View};
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct LastMount {
     volume: String,
     secret: String,
@@ -55,11 +55,17 @@ pub(super) fn note_removal(tx: &mut Tx, service: &Service) -> Result<(), TxError
     Ok(())
 }
 
-/// A service that names a secret for a volume replaces what was remembered.
-pub(super) fn note_change(tx: &mut Tx, id: &str) -> Result<(), TxError> {
+/// An update may drop a mount, or its label. A new service that names a secret replaces what was remembered.
+pub(super) fn note_change(tx: &mut Tx, id: &str, old: Option<&Service>) -> Result<(), TxError> {
     let mounts = tx.service(id).map(|service| mounts_of(tx, service));
-    for last in mounts.unwrap_or_default() {
-        last.remove(tx)?;
+    let mounts = mounts.unwrap_or_default();
+    let Some(old) = old else {
+        return mounts.iter().try_for_each(|last| last.remove(tx));
+    };
+    for last in mounts_of(tx, old) {
+        if !mounts.contains(&last) && last.has_volume(tx) {
+            last.put(tx)?;
+        }
     }
     Ok(())
 }

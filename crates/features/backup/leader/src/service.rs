@@ -65,9 +65,9 @@ impl WriteHooks for VolumeBackups {
         &self,
         tx: &mut Tx,
         id: &str,
-        _old: Option<&Service>,
+        old: Option<&Service>,
     ) -> Result<(), ControlError> {
-        Ok(last_mounts::note_change(tx, id)?)
+        Ok(last_mounts::note_change(tx, id, old)?)
     }
 
     fn on_service_removal(&self, tx: &mut Tx, service: &Service) -> Result<(), TxError> {
