@@ -8,7 +8,8 @@ use skep_api::{ImageIndex, ImagePresence};
 use skep_manager::support::{ControlError, is_down, is_live, labels};
 use skep_objects::automation::Outcome;
 use skep_objects::labels::STACK;
-use skep_objects::swarmkit::{Service, TaskState};
+use skep_objects::swarmkit::{Service, TaskState, service_spec::Mode};
+use skep_objects::timestamp::unix_nanos;
 use skep_objects::{BUILD_INPUTS_LABEL, copied_files};
 use skep_releases::services_of;
 use skep_releases::triggers::GitStack;
@@ -84,7 +85,10 @@ fn lost_images(shared: &Shared) -> BTreeSet<(String, String)> {
         let mounts = copied_files::of(container).into_values();
         let of_files = mounts.filter_map(|mount| Some(mount.image?.name));
         for image in of_files.chain(built_image(service).map(str::to_owned)) {
-            if presence(shared, &image) == ImagePresence::Lost && is_needed_now(&view, service) {
+            if presence(shared, &image) == ImagePresence::Lost
+                && is_needed_now(&view, service)
+                && !has_stopped_service(&view, stack)
+            {
                 lost.insert((stack.clone(), image));
             }
         }
@@ -92,14 +96,26 @@ fn lost_images(shared: &Shared) -> BTreeSet<(String, String)> {
     lost
 }
 
-/// Whether a task has to start on a node that is up. A deployment would also undo a scaling to 0, and cannot help a task that
-/// waits for its node, which may return with the image.
+/// Whether the service's newest task cannot start on a node that is up. A deployment does not help a task that waits for its
+/// node, which may return with the image.
 fn is_needed_now(view: &View, service: &Service) -> bool {
-    view.tasks_by_service(&service.id).any(|task| {
+    let tasks = view.tasks_by_service(&service.id);
+    let assigned = tasks.filter(|task| !task.node_id.is_empty());
+    let newest =
+        assigned.max_by_key(|task| task.meta.as_ref()?.created_at.as_ref().map(unix_nanos));
+    newest.is_some_and(|task| {
         let is_waiting = is_live(task) && task.observed_state() < TaskState::Running;
         let is_rejected = task.observed_state() == TaskState::Rejected;
         let has_node = view.node(&task.node_id).is_some_and(|node| !is_down(node));
         has_node && (is_waiting || is_rejected)
+    })
+}
+
+/// A deployment would start a service that an operator has scaled to 0, for example to restore its volume.
+fn has_stopped_service(view: &View, stack: &str) -> bool {
+    services_of(view, stack).any(|service| {
+        let mode = service.spec.as_ref().and_then(|spec| spec.mode.as_ref());
+        matches!(mode, Some(Mode::Replicated(mode)) if mode.replicas == 0)
     })
 }
 
