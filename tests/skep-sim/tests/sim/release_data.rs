@@ -185,8 +185,11 @@ fn an_abandonment_that_ends_early_starts_no_service_with_its_newer_spec() {
         begin_rollback(swarm, false, Some(1)).unwrap();
         let refusal = deploy(swarm, "db=v3 needs:cache, cache=c3").unwrap_err();
         assert!(refusal.contains("name a release again"), "{refusal}");
-        assert_eq!(ended(swarm).state, Succeeded);
+        let rollback = roll_back(swarm, true, Some(1)).unwrap();
+        assert_eq!(rollback.state, Succeeded);
         assert_eq!(running(swarm), "c1 v1");
+        let said = rollback.log.join("\n");
+        assert!(said.contains("Only a-1 has what a held"), "{said}");
     });
 }
 

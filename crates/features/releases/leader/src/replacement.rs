@@ -14,6 +14,8 @@ pub struct Replacements {
     pub stop_id: String,
     /// It has taken the stopped services over from an unfinished rollback, which may have changed their volumes.
     pub has_inherited_stop: bool,
+    /// A sentence for each copy that an abandoned rollback has made before it replaced a volume.
+    pub earlier_copies: Vec<String>,
     /// By the id of the backup that the volume gets.
     pub volumes: BTreeMap<String, Replacement>,
 }
@@ -68,7 +70,28 @@ impl Replacements {
 
     /// A sentence for each volume.
     pub fn describe(&self) -> Vec<String> {
-        self.volumes.values().map(Replacement::describe).collect()
+        let own = self.volumes.values().map(Replacement::describe);
+        own.chain(self.earlier_copies.iter().cloned()).collect()
+    }
+
+    /// What a rollback that abandons this one has to keep saying. Its own copies would not have that data.
+    pub fn copies_for_successor(&self) -> Vec<String> {
+        let mut sentences = self.earlier_copies.clone();
+        for Replacement {
+            volume,
+            copy,
+            content,
+        } in self.volumes.values()
+        {
+            if let Some(SetAside::Volume(copy)) = copy
+                && *content != Content::Newer
+            {
+                sentences.push(format!(
+                    "Only {copy} has what {volume} held before its first restore."
+                ));
+            }
+        }
+        sentences
     }
 }
 

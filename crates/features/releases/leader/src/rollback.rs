@@ -97,6 +97,9 @@ fn roll_back(
         ));
     }
     replacements.has_inherited_stop = unfinished.is_some();
+    if let Some(abandoned) = unfinished.as_ref().filter(|_| continued.is_none()) {
+        replacements.earlier_copies = abandoned.replacements.copies_for_successor();
+    }
     let (wanted, mut all) = (target.specs(tx)?, target.specs(tx)?);
     let current = history::current_specs(tx, stack)?;
     history::add_current(tx, stack, &current, false)?;

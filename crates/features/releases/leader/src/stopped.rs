@@ -46,6 +46,8 @@ fn resume_all(tx: &mut Tx, progress: &mut Progress) -> std::result::Result<(), T
 /// For every end of a release. One that has not succeeded gets a warning that says what its volumes hold.
 pub fn note_end(tx: &mut Tx, progress: &mut Progress) -> std::result::Result<(), TxError> {
     if progress.release.state == State::Succeeded {
+        let earlier_copies = progress.replacements.earlier_copies.clone();
+        progress.release.log.extend(earlier_copies);
         return resume_all(tx, progress);
     }
     let replacements = &progress.replacements;
