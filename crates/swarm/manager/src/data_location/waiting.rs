@@ -18,10 +18,15 @@ use super::search::{Found, find};
 use super::slot::{DataSlot, lost_after, own_lost_after};
 use crate::clock::Moment;
 
-/// Why the slot's next task would wait for data, and how to end that.
-pub fn awaited_data(view: &View, slot: &DataSlot, now: Moment) -> Read<Option<String>> {
+/// Why the slot's next task would wait for data, and how to end that. `is_allowed` says whether a node meets its constraints.
+pub fn awaited_data(
+    view: &View,
+    slot: &DataSlot,
+    is_allowed: &dyn Fn(&Node) -> bool,
+    now: Moment,
+) -> Read<Option<String>> {
     for data in slot.uses.iter().filter(|data| data.is_data()) {
-        let found = find(view, slot, data, &|_| true, now.timestamp().seconds)?;
+        let found = find(view, slot, data, is_allowed, now.timestamp().seconds)?;
         let (Found::Own(mut claim) | Found::Existing(mut claim)) = found else {
             continue;
         };
@@ -120,9 +125,15 @@ pub(super) fn reason(view: &View, slot: &DataSlot, (data, claim): (&DataUse, &Cl
 pub fn way_out(view: &View, slot: &DataSlot) -> String {
     // The doctor lists unreadable records.
     let claims = slot.claims(view).unwrap_or_default();
-    let rest = claims
-        .iter()
-        .find(|(data, claim)| data.is_data() && !is_group(&data.source) && !claim.is_missing(view));
+    // A volume that the slot only reads may be another service's data.
+    let is_data = |data: &DataUse, claim: &Claim| {
+        let mut all = Claim::on(view, &data.source)
+            .unwrap_or_default()
+            .into_iter();
+        data.is_data() || all.any(|other| other.is_data && other.node == claim.node)
+    };
+    let mut in_reach = claims.iter().filter(|(_, claim)| !claim.is_missing(view));
+    let rest = in_reach.find(|(data, claim)| !is_group(&data.source) && is_data(data, claim));
     let node = rest.map_or("NODE", |(_, claim)| argument_for(view, &claim.node));
     let name = slot.name();
     format!("To start without that data: skep service move --no-copy {name} {node}")

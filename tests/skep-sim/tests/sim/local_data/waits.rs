@@ -255,3 +255,51 @@ fn a_task_that_gives_up_one_volume_stays_with_its_others() {
         assert_continues(swarm, "extra");
     });
 }
+
+#[test]
+fn releasing_a_reader_does_not_take_the_restored_data_from_its_writer() {
+    with_local_volumes(&WORKERS, |swarm| {
+        let first = deploy(swarm, &spec("app", 1, &["data"], &[NEVER]));
+        let reader = spec("db", 1, &["spool", "data:ro"], &[NEVER]);
+        assert_eq!(deploy(swarm, &reader), first);
+        let files = lose(swarm, first, Loss::Replaced);
+        let successor = other_than(first);
+        restore(swarm, successor, files);
+        assert_eq!(node_of(swarm, "app.1"), Some(successor));
+        let started = containers(swarm, "app.1").len();
+        let mut others = WORKERS.into_iter();
+        let third = others
+            .find(|node| ![first, successor].contains(node))
+            .unwrap();
+        // Whether or not this is accepted, the writer stays on its data.
+        if swarm.move_service("db", third, true).is_err() {
+            follow_advice(swarm, third);
+        }
+        swarm.run_for(SETTLE_SECONDS);
+        assert!(node_of(swarm, "db.1").is_some(), "db still waits");
+        assert_eq!(node_of(swarm, "app.1"), Some(successor));
+        assert_eq!(containers(swarm, "app.1").len(), started);
+    });
+}
+
+#[test]
+fn an_update_that_adds_a_volume_of_a_lost_node_is_released_by_its_command() {
+    with_local_volumes(&WORKERS, |swarm| {
+        let lost = deploy(swarm, &spec("old", 1, &["data"], &[]));
+        swarm.remove_service("old");
+        let mut db = spec("db", 1, &["own"], &[NEVER]);
+        constrain(&mut db, &format!("node.id=={}", other_than(lost)));
+        deploy(swarm, &db);
+        swarm.power_off(lost);
+        swarm.run_for(SETTLE_SECONDS);
+        let both = spec("db", 1, &["own", "data"], &[NEVER]);
+        change(swarm, "db", |spec| spec.clone_from(&both));
+        let message = swarm.service("db").update_status.unwrap().message;
+        let [words] = advised_moves(&message).try_into().expect(&message);
+        run_advice(swarm, &words, "").expect(&message);
+        change(swarm, "db", force);
+        assert_continues(swarm, "own");
+        let last = containers(swarm, "db.1").pop().unwrap();
+        assert!(last.found.contains_key("data"));
+    });
+}

@@ -324,6 +324,7 @@ pub fn missing_data<'a>(
             return None;
         }
         // A task also waits for a record that cannot be read.
-        awaited_data(view, &next, now).unwrap_or_else(|error| Some(error.to_string()))
+        awaited_data(view, &next, &|node| no_copy::is_allowed(&next, node), now)
+            .unwrap_or_else(|error| Some(error.to_string()))
     })
 }

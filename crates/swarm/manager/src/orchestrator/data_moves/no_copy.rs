@@ -16,10 +16,10 @@ use super::steps::claim_without_copy;
 use crate::data_location::claim::Claim;
 use crate::data_location::data_move::DataMove;
 use crate::data_location::last_copy;
-use crate::data_location::names::Read;
-use crate::data_location::search::new_claim;
+use crate::data_location::names::{Read, hostname};
+use crate::data_location::search::{Found, find, new_claim};
 use crate::data_location::slot::DataSlot;
-use crate::orchestrator::service::is_down;
+use crate::orchestrator::service::{is_down, meets_constraints};
 
 /// The inner error is the reason for a refusal, which has to undo the transaction.
 pub fn settle(
@@ -96,8 +96,32 @@ fn claim_unlocated(tx: &mut Tx, slot: &DataSlot, node: &str) -> Result<(), TxErr
         if last_copy::applies(tx, slot, data)? {
             new_claim(tx, slot, &data.source, node, tx.now().seconds).put(tx)?;
         }
+        // An update that has failed for missing data has had no task that would store this claim.
+        let found = find(
+            tx,
+            slot,
+            data,
+            &|node| is_allowed(slot, node),
+            tx.now().seconds,
+        )?;
+        if let Found::Existing(claim) = found
+            && data.is_data()
+            && claim.is_missing(tx)
+        {
+            claim.put(tx)?;
+        }
     }
     Ok(())
+}
+
+/// Whether the node meets the slot's constraints.
+pub(super) fn is_allowed(slot: &DataSlot, node: &Node) -> bool {
+    let task = slot
+        .service
+        .spec
+        .as_ref()
+        .and_then(|spec| spec.task.as_ref());
+    task.is_none_or(|task| meets_constraints(node, task))
 }
 
 /// A hook, or an update that was rolled back, waits for data that the service's own spec does not mount. Data that is within
@@ -166,6 +190,21 @@ fn refusal(
                 && view.node(&group.from).is_some_and(|node| !is_down(node))
         })
     };
+    // The operator gives up what is missing, and not the data on which another service runs.
+    let is_waiting = |slot: &DataSlot| {
+        let claims = slot.claims(view).unwrap_or_default();
+        claims.iter().any(|(_, claim)| claim.is_missing(view))
+    };
+    let mut others = group.slots.values().filter(|slot| !is_requested(slot));
+    if requested.iter().any(is_waiting)
+        && let Some(other) =
+            others.find(|slot| slot.has_data() && would_stop(slot) && !is_waiting(slot))
+    {
+        let (name, node) = (other.name(), hostname(view, &group.from));
+        return Some(format!(
+            "{name} runs on {node} with data that they share, and would lose it. Name {node}"
+        ));
+    }
     let mut needing_room = Vec::from_iter(group.slots.values());
     needing_room.retain(|slot| would_stop(slot) || is_requested(slot) && !is_choice);
     if !needing_room.is_empty()
