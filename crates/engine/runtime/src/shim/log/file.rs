@@ -11,6 +11,8 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+use skep_lines::{MAX_LINE_BYTES, is_continued};
+
 use super::Stream;
 use crate::shim::spec::LogFile;
 use crate::shim::time::TimestampCache;
@@ -31,8 +33,8 @@ pub(super) struct FileLog {
     time: String,
     /// Entries not written yet.
     out: Vec<u8>,
-    /// For each stream, whether its last entry was a part of a line that goes on.
-    is_in_line: [bool; 2],
+    /// For each stream, the length so far of a line that goes on.
+    open_line_bytes: [usize; 2],
     /// The disk refused; said once.
     has_logged_error: bool,
     /// The process that compresses the last rotated file.
@@ -59,7 +61,7 @@ impl FileLog {
             stamp: TimestampCache::default(),
             time: String::new(),
             out: Vec::new(),
-            is_in_line: [false; 2],
+            open_line_bytes: [0; 2],
             has_logged_error: false,
             compressor: None,
         })
@@ -80,13 +82,19 @@ impl FileLog {
     /// Adds a line, or a part of one.
     pub(super) fn entry(&mut self, stream: Stream, text: &[u8]) {
         let pending = u64::try_from(self.out.len()).unwrap_or(u64::MAX);
-        // Files are searched and deleted one by one, so the rotation waits for the end of a line.
-        let grace = if self.is_in_line.contains(&true) {
-            skep_lines::MAX_LINE_BYTES as u64
+        // Files are searched and deleted one by one, so the rotation waits for the end of a line that readers would join.
+        let is_joinable = |bytes: &usize| (1..MAX_LINE_BYTES).contains(bytes);
+        let grace = if self.open_line_bytes.iter().any(is_joinable) {
+            MAX_LINE_BYTES as u64
         } else {
             0
         };
-        self.is_in_line[stream as usize] = skep_lines::is_continued(text);
+        let line_bytes = &mut self.open_line_bytes[stream as usize];
+        *line_bytes = if is_continued(text) {
+            line_bytes.saturating_add(text.len())
+        } else {
+            0
+        };
         if self
             .spec
             .max_size_bytes
