@@ -96,7 +96,7 @@ fn a_swarm_is_rebuilt_from_the_bucket_and_the_password() {
 
     let refused = skep(manager, "secret rm backup-keys.v2").refused();
     assert!(
-        refused.contains("service: s_db; and the following volume: s_db"),
+        refused.contains("service: s_db; and the following volumes: s_db, s_files on host4"),
         "{refused}"
     );
     let mount = "--mount src=more,dst=/more,volume-label=skep.backup.secret=missing";

@@ -91,11 +91,7 @@ fn no_user_gets_beyond_their_role() {
     let builder = Cluster::standard().daemon_flag("--dashboard=127.0.0.1:8443");
     let cluster = builder.start(PROGRAM).unwrap();
     let host = &cluster.hosts[0];
-    for (name, role) in [
-        ("ann", "looks"),
-        ("bob", "operates"),
-        ("carl", "administers"),
-    ] {
+    for (name, role) in [("ann", "viewer"), ("bob", "operator"), ("carl", "admin")] {
         add_user(host, name, role);
     }
     let [viewer, operator, administrator] =

@@ -93,8 +93,9 @@ fn answers_are_as_they_were(lab: &Lab) {
     let manager = &lab.hosts[0];
     // Until then the node counts as a user of every backup password.
     eventually("each node has said which secrets its volumes need", || {
-        let references = get(manager, "/swarm/references").to_string();
-        let is_complete = !references.contains("has not said");
+        let answer = manager.api("GET", "/swarm/references", None).unwrap();
+        let references = answer.text();
+        let is_complete = answer.status == 200 && !references.contains("has not said");
         is_complete.then_some(()).ok_or(references)
     });
     let recorded = await_recorded_answers(lab, &ANSWERS);

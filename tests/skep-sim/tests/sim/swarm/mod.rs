@@ -31,9 +31,12 @@ mod worker;
 
 use std::time::Duration;
 
+use skep_objects::data_format::NEWEST;
 use skep_objects::swarmkit::node_spec::Membership;
 use skep_objects::swarmkit::{ClusterSpec, DispatcherConfig, Node, NodeSpec};
 use skep_objects::timestamp::duration_message;
+use skep_store::records::NamedRecord as _;
+use skep_store::records::formats::DataFormat;
 use skep_store::{Tx, TxError, View};
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::Instant;
@@ -126,7 +129,8 @@ fn seed(tx: &mut Tx, workers: &[&str]) -> Result<(), TxError> {
         ..ClusterSpec::default()
     };
     skep_manager::testing::seed(tx, spec)?;
-    skep_store::records::formats::DataFormat::raise(tx)?;
+    // The managers have no agent that would describe their program.
+    DataFormat { number: NEWEST }.put(tx)?;
     for id in workers {
         tx.create_node(Node {
             id: (*id).to_owned(),
