@@ -176,3 +176,42 @@ fn a_skep_worker_hears_where_containers_are_from_the_gossip_of_dockerd_managers(
     peers.await_everybody(&[0, 1]);
     peers.await_services(1, &[0, 1]);
 }
+
+#[test]
+fn a_task_that_dockerd_managers_remove_is_reached_until_it_has_stopped() {
+    let peers = Peers::start(3, &[0]);
+    peers.init(0);
+    (1..3).for_each(|host| peers.join(host, "worker", 0));
+    peers.docker(0, "network create -d overlay net");
+    peers.create(0, "web", 8080, "--mode global --network net");
+    // The server ignores the stop signal.
+    let worker = &peers.host(1).name;
+    let flags =
+        format!("--network net --constraint node.hostname=={worker} --stop-grace-period 5m");
+    peers.create(0, "slow", 8081, &flags);
+    eventually("the task answers to its name", || {
+        let said = peers.ask(2, "tasks.slow")?;
+        (said == *worker).then_some(()).ok_or(said)
+    });
+    let container = peers.docker(1, "ps -q --filter name=slow.");
+    let container = container.trim();
+    let format = "{{.NetworkSettings.Networks.net.IPAddress}}";
+    let address = peers.docker(1, &format!("inspect -f {format} {container}"));
+    let address = address.trim();
+
+    peers.docker(0, "service scale -d slow=0");
+    // With the next update, the managers delete the tasks that are still stopping.
+    peers.docker(0, "service update -d --label-add again=yes slow");
+    eventually("new clients no longer find the task", || {
+        let found = peers.in_web(2, "nslookup tasks.slow; true")?;
+        (!found.contains(address)).then_some(()).ok_or(found)
+    });
+    eventually("the managers have deleted the task", || {
+        let tasks = peers.docker(0, "service ps -q slow");
+        tasks.trim().is_empty().then_some(()).ok_or(tasks)
+    });
+    for _ in 0..20 {
+        assert_eq!(peers.ask(2, address).as_ref(), Ok(worker));
+    }
+    peers.docker(1, &format!("kill {container}"));
+}

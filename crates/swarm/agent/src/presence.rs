@@ -66,13 +66,14 @@ impl Presences {
             .send_if_modified(|state| state.tasks.remove(id).is_some());
     }
 
-    /// Takes running tasks out of use, and waits until every dockerd must know.
+    /// Takes running tasks out of use, and waits until every dockerd must know. It waits again for a task that is leaving,
+    /// because a removal cuts the first wait short.
     pub(crate) async fn withdraw(&self, tasks: &[&Task]) {
         let leaves = self.0.send_if_modified(|state| {
             let mut leaves = false;
             for task in tasks.iter().filter(|task| takes_traffic(task)) {
                 if let Some(presence) = state.tasks.get_mut(&task.id)
-                    && *presence == Presence::Serving
+                    && *presence != Presence::Prepared
                     && state.has_listeners
                 {
                     *presence = Presence::Leaving;
@@ -127,6 +128,8 @@ mod tests {
         assert_eq!(start.elapsed(), FAREWELL);
         presences.observe("t", TaskState::Running);
         assert_eq!(presence(&presences), Some(Presence::Leaving));
+        presences.withdraw(&[&task()]).await;
+        assert_eq!(start.elapsed(), 2 * FAREWELL);
         presences.observe("t", TaskState::Shutdown);
         assert_eq!(presence(&presences), None);
     }

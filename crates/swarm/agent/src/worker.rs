@@ -27,6 +27,8 @@ pub(crate) struct Worker {
     dependencies: Dependencies,
     shared: NodeContext,
     tasks: Mutex<BTreeMap<String, TaskHandle>>,
+    /// Tasks that the managers have deleted, until their containers are gone.
+    stopping: Arc<parking_lot::Mutex<BTreeMap<String, Arc<Task>>>>,
     /// Increases with each change of the set of tasks.
     changed: watch::Sender<u64>,
 }
@@ -55,6 +57,7 @@ impl Worker {
             dependencies: Dependencies::default(),
             shared,
             tasks: Mutex::default(),
+            stopping: Arc::default(),
             changed: watch::Sender::new(0),
         };
         {
@@ -108,11 +111,19 @@ impl Worker {
                     .iter()
                     .filter_map(|id| tasks.remove(id)),
             );
+            let stopping = removed.iter().map(|handle| Arc::clone(&handle.task));
+            let stopping = stopping.map(|task| (task.id.clone(), task));
+            self.stopping.lock().extend(stopping);
         }
         self.changed.send_modify(|n| *n += 1);
         // A removal takes as long as its container needs to stop, so this does not wait for it.
         for handle in removed {
-            skep_async::spawn(handle.remove());
+            let stopping = Arc::clone(&self.stopping);
+            skep_async::spawn(async move {
+                let id = handle.task.id.clone();
+                handle.remove().await;
+                stopping.lock().remove(&id);
+            });
         }
         if is_complete {
             let kept = self.tasks.lock().await.keys().cloned().collect();
@@ -166,6 +177,16 @@ impl Worker {
             .values()
             .map(|h| (Arc::clone(&h.task), h.controller()))
             .collect()
+    }
+
+    /// The tasks that may use their addresses: the assigned ones, and deleted ones that are still stopping.
+    pub(crate) async fn tasks_with_addresses(&self) -> Vec<Arc<Task>> {
+        let assigned = self.tasks.lock().await;
+        let mut all = self.stopping.lock().clone();
+        for (id, handle) in assigned.iter() {
+            all.insert(id.clone(), Arc::clone(&handle.task));
+        }
+        all.into_values().collect()
     }
 
     /// The ids of the tasks that are to run, and whose containers are known to run.

@@ -238,8 +238,8 @@ impl GossipPart {
     }
 
     async fn part(&self, saved: &SavedPart) -> Part {
-        let tasks = self.worker.tasks().await;
-        let tasks = tasks.iter().map(|(task, _)| &**task);
+        let tasks = self.worker.tasks_with_addresses().await;
+        let tasks = tasks.iter().map(|task| &**task);
         let shares_encrypted =
             own::has_encrypted(tasks.clone()) && self.worker.executor().has_ipsec().await;
         let shared = self.worker.shared();

@@ -210,6 +210,9 @@ impl TaskActor {
             Some(Command::Update(task)) => self.update(*task).await,
             Some(Command::Release) => self.is_held = false,
             Some(Command::Remove(done)) => {
+                debug!("task removed");
+                // dockerd's managers also delete tasks that serve clients.
+                self.shared.presences.withdraw(&[&self.task]).await;
                 if let Err(error) = self.controller.remove().await {
                     debug!(%error, "task cleanup failed");
                 }
