@@ -82,6 +82,10 @@ impl<'a> Drain<'a> {
         let removed = extras
             .iter()
             .try_for_each(|extra| self.scale_back(&extra.service_id));
+        if !extras.is_empty() {
+            // This manager may stop next. A node that has not heard of the removal would serve tasks that no manager knows.
+            std::thread::sleep(TASK_REMOVAL_DELAY);
+        }
         let cleared = moved.and(removed).and_then(|()| self.await_replacements());
         if cleared.is_err() {
             activate(self.engine, id)?;
