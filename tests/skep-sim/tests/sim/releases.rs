@@ -314,3 +314,27 @@ fn a_node_that_does_not_answer_is_not_taken_for_one_without_the_files() {
         assert!(refusal.contains("have not answered: w2."), "{refusal}");
     });
 }
+
+#[test]
+fn a_node_that_is_down_is_not_taken_for_one_without_the_files() {
+    with_local_volumes(&["w1", "w2"], |swarm| {
+        swarm.power_off("w2");
+        swarm.run_for(60);
+        let survey = |files| {
+            Action::Survey(SurveyRequest {
+                dialect: Dialect::Compose,
+                checkout: "/srv/shop".into(),
+                mounts: vec![ProjectMount {
+                    path: "data".into(),
+                    ..ProjectMount::default()
+                }],
+                files,
+                ..SurveyRequest::default()
+            })
+        };
+        let refusal = swarm.submit(survey(None)).unwrap_err();
+        assert!(refusal.contains("because w2 is down"), "{refusal}");
+        let copy = skep_objects::stack::Files::Copy;
+        swarm.submit(survey(Some(copy))).unwrap();
+    });
+}

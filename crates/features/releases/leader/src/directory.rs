@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use sha2::{Digest as _, Sha256};
 use skep_manager::local_data::{Claim, NodeVolume, PathSearch, hostname};
-use skep_manager::support::ControlError;
+use skep_manager::support::{ControlError, is_down};
 use skep_objects::project_files::bind_mounts;
 use skep_objects::stack::{
     Directory, Files, ProjectMount, Stack, SurveyRequest, contains, join, shown,
@@ -91,6 +91,13 @@ pub fn decide(
         (None, None) if request.mounts.is_empty() => Ok(None),
         (None, None) if has_own_files(view, stack, request) => Ok(Some(directory(Files::InPlace))),
         (None, None) => {
+            if let Some(node) = view.nodes().find(|node| is_down(node) && node.runs_skep()) {
+                return Err(ControlError::Invalid(format!(
+                    "cannot tell where the files of stack {} are, because {} is down. If the project is not on that node, pass --files copy",
+                    stack.name,
+                    hostname(view, &node.id)
+                )));
+            }
             warnings.extend(dockerd.map(|node| {
                 format!("the stack gets no directory of its own, because node {node} runs dockerd")
             }));
