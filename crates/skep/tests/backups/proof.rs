@@ -162,10 +162,13 @@ fn a_repeated_recovery_does_not_take_a_volume_that_a_task_has_created_for_the_da
     shop.await_output("skep node ls", "Down");
     let replace = "skep node replace -y host2 ssh://host4";
     shop.run("echo RESTIC_PASSWORD=wrong | skep secret update backup-keys -");
-    assert_has(
-        &shop.try_run(replace).refused(),
-        "data of app was not restored",
-    );
+    let refusal = shop.try_run(replace).refused();
+    assert_has(&refusal, "data of app was not restored");
+    let availability = shop.run("skep node inspect -f '{{.Spec.Availability}}' host2");
+    assert_eq!(availability, "pause");
+    let activate = "skep node update --availability active host2";
+    assert_has(&refusal, activate);
+    shop.run(activate);
     shop.await_output(
         "skep service exec app sh -c 'echo other | tee /d/file'",
         "other",

@@ -45,6 +45,8 @@ struct Unfinished {
     services: BTreeSet<String>,
     /// By lost node, the volumes that a repetition may still restore.
     volumes: BTreeMap<String, BTreeSet<String>>,
+    /// The host names of the successors that stay paused.
+    paused: BTreeSet<String>,
 }
 
 impl Unfinished {
@@ -100,11 +102,27 @@ impl Recovery<'_> {
             };
             if let Err(error) = result {
                 unfinished.add(volume, error.reason());
+                if would_start_empty(plan, volume) && self.is_paused(node).await? {
+                    unfinished.paused.insert(node.hostname.clone());
+                }
             }
         }
-        let activated = successors
-            .iter()
-            .map(|successor| self.activate(plan, successor));
+        for volume in &plan.volumes {
+            let host = &successor_of(plan, volume, successors).hostname;
+            if unfinished.paused.contains(host) {
+                unfinished.services.extend(volume.services.iter().cloned());
+            }
+        }
+        unfinished.lines.extend(unfinished.paused.iter().map(|host| {
+            format!(
+                "{host} stays paused, because a task would start there on an empty volume. To allow that: \
+                 skep node update --availability active {host}"
+            )
+        }));
+        let activated = successors.iter().map(|successor| {
+            let stays_paused = unfinished.paused.contains(&successor.hostname);
+            self.activate(plan, successor, stays_paused)
+        });
         futures::future::try_join_all(activated).await?;
         self.promote(plan, successors, &mut unfinished).await;
         for volume in &plan.volumes {
@@ -125,7 +143,9 @@ impl Recovery<'_> {
         let expected = all.filter(|name| !unfinished.services.contains(*name));
         let stuck = await_services(&self.context.client, expected.cloned().collect()).await?;
         unfinished.lines.extend(stuck);
-        for lost in &plan.nodes {
+        // A repetition activates a successor only while its recovery is unfinished.
+        let ended = plan.nodes.iter().filter(|_| unfinished.paused.is_empty());
+        for lost in ended {
             let finish = Finish {
                 is_vacant: successors.iter().all(|it| it.hostname != lost.hostname),
                 missing: unfinished.volumes.remove(&lost.id).unwrap_or_default(),
@@ -182,8 +202,19 @@ impl Recovery<'_> {
         self.context.client.get(&path).await.map(drop)
     }
 
+    async fn is_paused(&self, successor: &Successor) -> Result<bool, CliError> {
+        let path = format!("/nodes/{}", successor.node_id);
+        let node = self.context.client.get(&path).await?;
+        Ok(node["Spec"]["Availability"] == "pause")
+    }
+
     /// What an operator has changed after an earlier run stays.
-    async fn activate(&self, plan: &Plan, successor: &Successor) -> Result<(), CliError> {
+    async fn activate(
+        &self,
+        plan: &Plan,
+        successor: &Successor,
+        stays_paused: bool,
+    ) -> Result<(), CliError> {
         if !successor.starts_paused(plan) {
             return Ok(());
         }
@@ -192,7 +223,9 @@ impl Recovery<'_> {
                 spec["Name"] = json!(lost.name);
                 spec["Labels"] = json!(lost.labels);
             }
-            spec["Availability"] = "active".into();
+            if !stays_paused {
+                spec["Availability"] = "active".into();
+            }
         })
         .await
     }
@@ -248,6 +281,12 @@ fn successor_of<'a>(
     let lost = plan.nodes.iter().find(|node| node.id == volume.node);
     let is_its = |it: &&Successor| lost.is_some_and(|lost| lost.hostname == it.hostname);
     successors.iter().find(is_its).unwrap_or(&successors[0])
+}
+
+/// Whether no task waits for this volume, as with that of a global service.
+fn would_start_empty(plan: &Plan, volume: &LostVolume) -> bool {
+    let lost = plan.nodes.iter().find(|node| node.id == volume.node);
+    lost.is_some_and(|lost| lost.backed_up.contains(&volume.name))
 }
 
 /// The name under which a volume is restored. A replicated one is restored as a local copy first.
