@@ -89,7 +89,7 @@ fn a_node_can_be_turned_off_when_its_drain_returns() {
         let update =
             Vec::from_iter("service update --force --update-order=start-first db".split(' '));
         let warning = cluster.hosts[0].docker(&update).stderr;
-        assert!(warning.contains("two tasks write to db-data"), "{warning}");
+        assert!(warning.contains("both would write to db-data"), "{warning}");
     });
     let target = writers.await_restart(|| {
         skep(&cluster.hosts[0], "node update --availability drain host4");

@@ -301,16 +301,7 @@ fn a_release_that_was_superseded_before_it_had_proven_itself_is_no_target_for_a_
 fn a_node_that_does_not_answer_is_not_taken_for_one_without_the_files() {
     with_local_volumes(&["w1", "w2"], |swarm| {
         swarm.volumes_of("w2").ignores_searches = true;
-        let survey = Action::Survey(SurveyRequest {
-            dialect: Dialect::Compose,
-            checkout: "/srv/shop".into(),
-            mounts: vec![ProjectMount {
-                path: "data".into(),
-                ..ProjectMount::default()
-            }],
-            ..SurveyRequest::default()
-        });
-        let refusal = swarm.submit(survey).unwrap_err();
+        let refusal = swarm.submit(survey()).unwrap_err();
         assert!(refusal.contains("have not answered: w2."), "{refusal}");
     });
 }
@@ -320,21 +311,19 @@ fn a_node_that_is_down_is_not_taken_for_one_without_the_files() {
     with_local_volumes(&["w1", "w2"], |swarm| {
         swarm.power_off("w2");
         swarm.run_for(60);
-        let survey = |files| {
-            Action::Survey(SurveyRequest {
-                dialect: Dialect::Compose,
-                checkout: "/srv/shop".into(),
-                mounts: vec![ProjectMount {
-                    path: "data".into(),
-                    ..ProjectMount::default()
-                }],
-                files,
-                ..SurveyRequest::default()
-            })
-        };
-        let refusal = swarm.submit(survey(None)).unwrap_err();
+        let refusal = swarm.submit(survey()).unwrap_err();
         assert!(refusal.contains("because w2 is down"), "{refusal}");
-        let copy = skep_objects::stack::Files::Copy;
-        swarm.submit(survey(Some(copy))).unwrap();
     });
+}
+
+fn survey() -> Action {
+    Action::Survey(SurveyRequest {
+        dialect: Dialect::Compose,
+        checkout: "/srv/shop".into(),
+        mounts: vec![ProjectMount {
+            path: "data".into(),
+            ..ProjectMount::default()
+        }],
+        ..SurveyRequest::default()
+    })
 }

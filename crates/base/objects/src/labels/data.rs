@@ -1,8 +1,9 @@
-//! The values of `skep.lost-after` and `skep.data`.
+//! The values of `skep.lost-after`, `skep.data` and the labels below it.
 
 use std::time::Duration;
 
-use crate::go_duration;
+use crate::swarmkit::ServiceSpec;
+use crate::{DATA_LEAVE_LABEL, DATA_OVERLAP_LABEL, go_bool, go_duration};
 
 /// The value of `skep.lost-after` with which a task never starts without its data.
 pub const NEVER: &str = "never";
@@ -24,6 +25,23 @@ pub fn parse_sources(value: &str) -> Result<Vec<String>, serde_json::Error> {
     let items = value.split(',').map(str::trim);
     let sources = items.filter(|item| !item.is_empty());
     Ok(sources.map(str::to_owned).collect())
+}
+
+/// Whether `start-first` may give the service's data a second writer.
+#[must_use]
+pub fn allows_overlap(spec: &ServiceSpec) -> bool {
+    label(spec, DATA_OVERLAP_LABEL).and_then(go_bool::parse) == Some(true)
+}
+
+/// Whether the service may get an empty source in the place of this volume or path.
+#[must_use]
+pub fn may_leave(spec: &ServiceSpec, source: &str) -> bool {
+    let listed = label(spec, DATA_LEAVE_LABEL).and_then(|value| parse_sources(value).ok());
+    listed.iter().flatten().any(|listed| listed == source)
+}
+
+fn label<'a>(spec: &'a ServiceSpec, name: &str) -> Option<&'a str> {
+    Some(spec.annotations.as_ref()?.labels.get(name)?)
 }
 
 #[cfg(test)]

@@ -54,7 +54,7 @@ table! {
     }
     "Images", "images.md#which-image-a-service-runs" {
         KEEP_DIGESTS_LABEL = "skep.keep-digests", [Swarm], boolean, "keep-digests", "",
-            "`true` uses the digest that a client sends, as Docker does, so `service update --force` keeps a registry's image";
+            "`false` makes `service update --force` take the newest image of a registry's tag. By default it keeps the digest, as Docker does";
     }
     "Placement", "services.md" {
         STRATEGY_LABEL = "skep.placement.strategy", [Service, Swarm], strategy, "placement-strategy", "",
@@ -62,9 +62,13 @@ table! {
         REBALANCE_LABEL = "skep.rebalance", [Service, Swarm], rebalance, "", "",
             "`auto` rebalances replicated services whenever a node joins, returns or changes";
         LOST_AFTER_LABEL = "skep.lost-after", [Service, Swarm], duration_or_never, "lost-after", "",
-            "How long a node that is down keeps its tasks, such as `10m` or `never`. The swarm's, which the flag sets, is the default for all services";
+            "How long a node that is down keeps its tasks, such as `10m` or `never`. The swarm's, which the flag sets, is the default for tasks without data";
         DATA_LABEL = "skep.data", [Service], data_sources, "", "",
             "Volumes and host paths that exist on one node only, with commas or as a JSON array. All tasks run on that node";
+        DATA_OVERLAP_LABEL = "skep.data.overlap", [Service], boolean, "", "",
+            "`true` lets `start-first` run two tasks that write to the same volume or path";
+        DATA_LEAVE_LABEL = "skep.data.leave", [Service], data_sources, "", "",
+            "Volumes and host paths that an update may replace by an empty one, with commas or as a JSON array";
     }
     "Compose projects", "compose-projects.md" {
         COMPOSE_LABEL = "skep.compose", [Service], boolean, "", "",

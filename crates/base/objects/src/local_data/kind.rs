@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use super::storage::Storage;
 use crate::labels::data::{parse_lost_after, parse_sources};
-use crate::swarmkit::ServiceSpec;
 use crate::swarmkit::service_spec::Mode;
+use crate::swarmkit::{Mount, ServiceSpec};
 use crate::{DATA_LABEL, LOST_AFTER_LABEL};
 
 /// Paths that every host has for itself.
@@ -101,6 +101,13 @@ impl DataPolicy {
     #[must_use]
     pub fn is_exempt(&self) -> bool {
         self.replicas.is_none() || self.lost_after == Some(Duration::ZERO)
+    }
+
+    /// Whether one task of the service writes to the mount's source, and no other.
+    #[must_use]
+    pub fn is_only_writer(&self, mount: &Mount) -> bool {
+        let is_own = |replicas| replicas <= 1 || mount.source.contains(".Task.Slot");
+        !mount.readonly && self.replicas.is_some_and(is_own)
     }
 
     #[must_use]

@@ -1,7 +1,7 @@
 //! Registers the feature, with its routes.
 
 use skep_api::{
-    ApiError, Call, Feature, Response, Result, Role, Route, ServiceChange, Setup, call,
+    ApiError, Call, ChangeKind, Feature, Response, Result, Role, Route, ServiceChange, Setup, call,
     call_leader, lookup,
 };
 use skep_async_trait::async_trait;
@@ -9,10 +9,11 @@ use skep_manager::local_data;
 use skep_objects::api::route::AuditInput;
 use skep_objects::local_data::project::Project;
 use skep_objects::local_data::{MoveRequest, SlotData};
-use skep_objects::swarmkit::{Service, ServiceSpec, update_config::UpdateOrder};
+use skep_objects::swarmkit::Service;
 use skep_rpc::skep_v1::data_moves_client::DataMovesClient;
 use tonic::{Code, Status};
 
+use crate::order;
 use crate::service::LocalDataLeader;
 
 const ROUTES: &[Route] = &[
@@ -45,12 +46,21 @@ impl Feature for LocalDataFeature {
     }
 
     async fn admit_service(&self, call: &Call, change: &mut ServiceChange) -> Result<()> {
-        change.warnings.extend(order_warning(call, &change.spec));
-        if let Ok(view) = call.api.swarm.view() {
-            // The doctor lists unreadable records.
-            let left_behind = local_data::left_behind_warnings(&view, &change.spec);
-            change.warnings.extend(left_behind.unwrap_or_default());
+        let view = call.api.swarm.view()?;
+        let service = Service {
+            spec: Some(change.spec.clone()),
+            ..Service::default()
+        };
+        change.warnings.extend(order::notice(&view, &service));
+        if change.kind != ChangeKind::Rollback {
+            let refusal = local_data::empty_source_refusal(&view, &change.spec);
+            if let Some(refusal) = refusal.map_err(|error| ApiError::internal(error.to_string()))? {
+                return Err(ApiError::invalid(refusal));
+            }
         }
+        // The doctor lists unreadable records.
+        let left_behind = local_data::left_behind_warnings(&view, &change.spec);
+        change.warnings.extend(left_behind.unwrap_or_default());
         Ok(())
     }
 }
@@ -118,20 +128,4 @@ fn explain(status: Status) -> ApiError {
         Code::Aborted => ApiError::unavailable(status.message()),
         _ => status.into(),
     }
-}
-
-/// Only a warning, because web services rely on this order to update without downtime.
-fn order_warning(call: &Call, spec: &ServiceSpec) -> Option<String> {
-    let mut configs = spec.update.iter().chain(&spec.rollback);
-    configs.find(|it| it.order() == UpdateOrder::StartFirst)?;
-    let service = Service {
-        spec: Some(spec.clone()),
-        ..Service::default()
-    };
-    let view = call.api.swarm.view().ok()?;
-    let source = local_data::single_writer_source(&view, &service)?;
-    Some(format!(
-        "with start-first, two tasks write to {source} during an update, which corrupts most databases. \
-         For a database, use stop-first"
-    ))
 }

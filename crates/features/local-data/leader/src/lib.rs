@@ -12,6 +12,7 @@ mod api;
 mod assignments;
 mod claimed;
 mod cleanup;
+mod order;
 mod problems;
 mod reports;
 mod server;

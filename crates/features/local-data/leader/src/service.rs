@@ -71,7 +71,8 @@ impl WriteHooks for LocalDataLeader {}
 
 impl ReadHooks for LocalDataLeader {
     fn task_warning(&self, task: &Task) -> Option<String> {
-        problems::of_task(&self.0.get().ok()?.store.view(), task)
+        let view = self.0.get().ok()?.store.view();
+        problems::of_task(&view, task).or_else(|| crate::order::of_task(&view, task))
     }
 }
 

@@ -1,5 +1,7 @@
 //! After a restore of the swarm, a claim may name a node that the slot has left since, without taking its data along.
 
+use std::time::Duration;
+
 use skep_objects::local_data::storage::Storage;
 use skep_objects::swarmkit::{Task, TaskState, node_status::State};
 use skep_objects::volume_moves::Content;
@@ -9,7 +11,7 @@ use super::claim::Claim;
 use super::mounts::DataUse;
 use super::names::{Read, argument_for, describe, hostname};
 use super::search::{copies, is_namesake};
-use super::slot::DataSlot;
+use super::slot::{DataSlot, wait_for_data};
 use crate::volumes::replicated::state;
 
 /// A node reports at once that a task of the backup no longer runs. One that ends later than this did run there.
@@ -35,18 +37,35 @@ pub fn is_in_doubt(view: &View, slot: &DataSlot, claim: &Claim) -> bool {
         .any(|task| task.node_id == *claim.node && has_run_since(task))
 }
 
-/// The node with a copy that an operator has to choose or reject. A claim that is in doubt is compared with the nodes first.
-pub(super) fn find_rival(
+/// Why the slot's task waits until it is known which copy is its data. A claim that is in doubt is compared with the nodes first.
+pub(super) fn open_question(
     view: &View,
     slot: &DataSlot,
     data: &DataUse,
     claim: &mut Claim,
 ) -> Read<Option<String>> {
-    if data.is_data() && claim.rival.is_none() && is_in_doubt(view, slot, claim) {
+    let is_doubted = data.is_data() && is_in_doubt(view, slot, claim);
+    if is_doubted && claim.rival.is_none() {
         compare_copies(view, claim)?;
     }
-    let rival = claim.rival.clone();
-    Ok(rival.filter(|rival| view.node(rival).is_some()))
+    if let Some(rival) = claim.rival.as_ref().filter(|id| view.node(id).is_some()) {
+        return Ok(Some(choice(view, slot, claim, rival)));
+    }
+    let waits = wait_for_data(&slot.service) == Duration::MAX;
+    if !is_doubted || !waits || claim.is_missing(view) {
+        return Ok(None);
+    }
+    let mut unasked = claim.unasked.iter().filter_map(|id| view.node(id));
+    let down = unasked.find(|node| state(node) == State::Down && node.runs_skep());
+    Ok(down.map(|node| {
+        let (name, own) = (slot.name(), argument_for(view, &claim.node));
+        format!(
+            "waiting for {}, which is down and may have a newer {} than the managers' restored state. \
+             Remove that node, or keep the copy on {own}: skep service move --no-copy {name} {own}",
+            hostname(view, &node.id),
+            describe(&claim.source),
+        )
+    }))
 }
 
 /// Notes in the claim which node has a rival copy, and which nodes cannot say.
@@ -80,7 +99,7 @@ pub fn is_rival(view: &View, claim: &Claim, node: &str, content: &Content) -> Re
 }
 
 /// Why the slot's task waits, and how to end that.
-pub(super) fn choice(view: &View, slot: &DataSlot, claim: &Claim, rival: &str) -> String {
+fn choice(view: &View, slot: &DataSlot, claim: &Claim, rival: &str) -> String {
     let name = slot.name();
     let is_up = |node: &str| view.node(node).is_some_and(|own| state(own) != State::Down);
     let option = |node: &str, copy: &str| {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use skep_lease::replica_set::mounts;
+use skep_objects::labels::data::may_leave;
 use skep_objects::local_data::storage::Storage;
 use skep_objects::swarmkit::{Service, ServiceSpec, Task, TaskSpec};
 use skep_store::View;
@@ -41,7 +42,7 @@ pub fn warnings(view: &View, spec: &ServiceSpec) -> Read<Vec<String>> {
     Ok(lines.into_iter().collect())
 }
 
-/// The sources of the data that the slot had before this task, which does not mount them.
+/// The sources of the data that the slot had before this task, which does not mount them. Those that the operator has given up are left out.
 pub(super) fn dropped_by(view: &View, slot: &DataSlot, task: &Task) -> Read<BTreeSet<String>> {
     let earlier = slot
         .tasks(view)
@@ -52,7 +53,11 @@ pub(super) fn dropped_by(view: &View, slot: &DataSlot, task: &Task) -> Read<BTre
         .and_then(|last| last.spec.as_deref())
         .or_else(previous_spec);
     let claims = dropped(view, slot, old, task.spec.as_deref())?;
-    Ok(claims.into_iter().map(|claim| claim.source).collect())
+    let spec = slot.service.spec.as_ref();
+    let sources = claims.into_iter().map(|claim| claim.source);
+    Ok(sources
+        .filter(|source| !spec.is_some_and(|spec| may_leave(spec, source)))
+        .collect())
 }
 
 fn dropped(

@@ -10,6 +10,7 @@
 //! - [`lost_node`] makes slots wait for a node that is being replaced.
 //! - [`takeover`] renews the claims after a dockerd has led, and [`last_copy`] finds the data of the slots that it had stopped.
 //! - [`left_behind`] finds the data that a new spec no longer mounts, and [`copied_mounts`] keeps it if Docker's CLI drops it.
+//!   [`empty_source`] refuses a spec that replaces it by an empty source.
 //!
 //! **Invariant.** The node of a claim on data changes only by a move, or together with a note of what is left behind.
 
@@ -17,6 +18,7 @@ pub mod claim;
 pub mod copied_mounts;
 pub mod data_move;
 pub mod doubt;
+pub mod empty_source;
 pub mod inventory;
 pub mod last_copy;
 pub mod left_behind;

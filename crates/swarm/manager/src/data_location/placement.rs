@@ -10,7 +10,7 @@ use skep_store::{StoreObject as _, Tx, TxError, View};
 
 use super::claim::Claim;
 use super::data_move::DataMove;
-use super::doubt::{choice, find_rival};
+use super::doubt::open_question;
 use super::last_copy::{self, LastCopy};
 use super::mounts::DataUse;
 use super::names::{Read, is_group};
@@ -69,12 +69,11 @@ pub fn decide(
         match find(tx, slot, data, is_allowed, tx.now().seconds)? {
             Found::Own(mut claim) => {
                 let stored = claim.clone();
-                let rival = find_rival(tx, slot, data, &mut claim)?;
+                let question = open_question(tx, slot, data, &mut claim)?;
                 if claim != stored {
                     claim.put(tx)?;
                 }
-                if let Some(rival) = rival {
-                    let why = choice(tx, slot, &claim, &rival);
+                if let Some(why) = question {
                     return Ok(Decision::Wait(why, Duration::MAX));
                 }
                 claims.push((false, data, claim));

@@ -13,7 +13,7 @@ use super::doubt::is_in_doubt;
 use super::inventory::{Inventory, PathSearch};
 use super::mounts::DataUse;
 use super::names::{Read, hostname, is_group, is_path};
-use super::slot::{DataSlot, lost_after};
+use super::slot::{DataSlot, wait_for_data};
 use crate::clock::Moment;
 use crate::volumes::replicated::state;
 
@@ -56,7 +56,7 @@ pub(super) fn wait_for_reports(
             for node in silent_nodes(tx, own)? {
                 brief_wait = brief_wait.max(REPORT_TIMEOUT.saturating_sub(age));
                 let silence = now.since(&updated_at(node).unwrap_or_default());
-                let left = time_after(lost_after(tx, &slot.service, true), silence.min(age));
+                let left = time_after(wait_for_data(&slot.service), silence.min(age));
                 if !left.is_zero() && Inventory::of(tx, &node.id)?.is_some() {
                     let why = format!(
                         "waiting for {} to report its volumes",

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use skep_lease::replica_set::mounts;
-use skep_objects::labels::data::parse_lost_after;
+use skep_objects::labels::data::{allows_overlap, parse_lost_after};
 use skep_objects::local_data::kind;
 use skep_objects::swarmkit::{Service, Task, TaskSpec, TaskState};
 use skep_objects::{LOST_AFTER_LABEL, ONE_OFF_LABEL};
@@ -16,7 +16,7 @@ use super::names::{Read, is_group};
 use crate::named::{labels, labels_of_swarm};
 use crate::transitions::is_live;
 
-/// How long a task waits by default for a node that is down, if it should not start elsewhere.
+/// How long a scheduled run waits by default for a node that is down.
 const REBOOT_WAIT: Duration = Duration::from_secs(5 * 60);
 
 /// A slot that has data or a preferred mount.
@@ -171,16 +171,18 @@ impl DataSlot {
     }
 }
 
-/// A local volume or directory that only one task of the service writes. `start-first` adds a second writer.
+/// The local volume or directory because of which a task stops before its successor starts, whatever the update order.
+/// Only one task of the service writes to it, and a second writer would corrupt a database.
 #[must_use]
 pub fn single_writer_source(view: &View, service: &Service) -> Option<String> {
-    let is_single = replicas(service)? <= 1;
+    if allows_overlap(service.spec.as_ref()?) {
+        return None;
+    }
+    let policy = kind::DataPolicy::of(service.spec.as_ref()?);
     let spec = service.spec.as_ref()?.task.as_deref();
     let slot = SlotMounts::new(view, service, 1, spec);
-    let mut written = mounts(spec).iter().filter(|mount| !mount.readonly);
-    let found = written.find(|mount| {
-        let is_own = is_single || mount.source.contains(".Task.Slot");
-        is_own && slot.use_of(mount).kind != kind::MountKind::NotLocal
+    let found = mounts(spec).iter().find(|mount| {
+        policy.is_only_writer(mount) && slot.use_of(mount).kind != kind::MountKind::NotLocal
     });
     found.map(|mount| mount.source.clone())
 }
@@ -201,8 +203,14 @@ pub fn own_lost_after(service: &Service) -> Option<Duration> {
     parse_lost_after(labels(service)?.get(LOST_AFTER_LABEL)?)
 }
 
-/// How long a task waits for a node that is down. The service's label decides. The swarm's does not shorten the time of
-/// a task that `awaits_reboot`.
+/// How long a task waits for data that is out of reach. Only the service's own label ends that.
+#[must_use]
+pub fn wait_for_data(service: &Service) -> Duration {
+    own_lost_after(service).unwrap_or(Duration::MAX)
+}
+
+/// How long a task without data waits for a node that is down. The service's label decides. The swarm's does not shorten the
+/// time of a task that `awaits_reboot`.
 #[must_use]
 pub fn lost_after(view: &View, service: &Service, awaits_reboot: bool) -> Duration {
     let swarm_labels = view

@@ -9,13 +9,13 @@ use skep_store::View;
 
 use super::claim::Claim;
 use super::data_move::DataMove;
-use super::doubt::{choice, find_rival};
+use super::doubt::open_question;
 use super::lost_node::Replacement;
 use super::mounts::DataUse;
 use super::names::{Read, argument_for, describe, is_group};
 use super::reports::{time_after, updated_at};
 use super::search::{Found, find};
-use super::slot::{DataSlot, lost_after, own_lost_after};
+use super::slot::{DataSlot, lost_after, wait_for_data};
 use crate::clock::Moment;
 
 /// Why the slot's next task would wait for data, and how to end that. `is_allowed` says whether a node meets its constraints.
@@ -30,8 +30,8 @@ pub fn awaited_data(
         let (Found::Own(mut claim) | Found::Existing(mut claim)) = found else {
             continue;
         };
-        if let Some(rival) = find_rival(view, slot, data, &mut claim)? {
-            return Ok(Some(choice(view, slot, &claim, &rival)));
+        if let Some(why) = open_question(view, slot, data, &mut claim)? {
+            return Ok(Some(why));
         }
         if claim.is_missing(view) {
             let is_moving = DataMove::of(view, slot, &claim.node)?.is_some();
@@ -58,14 +58,14 @@ pub(super) fn time_left(
         return Ok(Duration::MAX);
     }
     let is_moving = is_moving && data.is_data();
-    let mut limit = if is_moving {
-        own_lost_after(&slot.service).unwrap_or(Duration::MAX)
+    let mut limit = if data.is_data() {
+        wait_for_data(&slot.service)
     } else {
-        lost_after(view, &slot.service, data.is_data())
+        lost_after(view, &slot.service, false)
     };
     for (sharer, other) in sharers(view, data)? {
         if other.node == claim.node {
-            limit = limit.max(lost_after(view, &sharer.service, true));
+            limit = limit.max(wait_for_data(&sharer.service));
         }
     }
     let is_drained = |node: &Node| {
@@ -75,7 +75,7 @@ pub(super) fn time_left(
     let stamp = |seconds| Timestamp { seconds, nanos: 0 };
     let since = match (claim.vanished, view.node(&claim.node)) {
         (Some(vanished), Some(_)) => Some(stamp(vanished)),
-        // Draining a node that is down gives its data up.
+        // Draining a node that is down ends a wait that has a limit.
         (None, Some(node)) if is_drained(node) && !is_moving => None,
         (None, Some(node)) => updated_at(node),
         (_, None) => claim.restored.map(stamp),

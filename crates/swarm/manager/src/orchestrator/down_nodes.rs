@@ -19,7 +19,7 @@ use super::service::{self, Mode};
 use super::{restart, slot, update};
 use crate::clock::Moment;
 use crate::data_location::mounts::DataUse;
-use crate::data_location::slot::{DataSlot, lost_after, own_lost_after};
+use crate::data_location::slot::{DataSlot, lost_after, own_lost_after, wait_for_data};
 use crate::scheduler::{cluster_mounts, requirements};
 
 /// How long a node may be down and only have stalled. dockerd marks a node as down after about this time.
@@ -56,7 +56,11 @@ pub fn stay(service: &Service, task: &Task, view: &View, now: Moment) -> Option<
     }
     let data = DataSlot::of_task(view, task);
     let has_data = data.is_some_and(|slot| slot.has_files_as_data());
-    let mut limit = lost_after(view, service, has_data || is_scheduled(task, view));
+    let mut limit = if has_data {
+        wait_for_data(service)
+    } else {
+        lost_after(view, service, is_scheduled(task, view))
+    };
     if own_lost_after(service).is_none() && !can_run_twice(service, task, view) {
         limit = limit.max(STALL_TOLERANCE);
     }

@@ -17,7 +17,7 @@ use super::service::{self, Mode};
 use super::{restart, slot, update};
 use crate::clock::MonotonicTime;
 use crate::data_location::data_move::DataMove;
-use crate::data_location::slot::DataSlot;
+use crate::data_location::slot::{DataSlot, single_writer_source};
 use crate::pass::Pass;
 use crate::scheduler::cluster_mounts;
 
@@ -53,6 +53,8 @@ fn is_movable(service: &Service, task: &Task, view: &View) -> bool {
         && cluster_mounts(task, view).is_empty()
         && !DataSlot::of_task(view, task).is_some_and(|slot| slot.has_data())
         && !DataMove::keeps(view, task)
+        // Its host path may be on shared storage.
+        && single_writer_source(view, service).is_none()
 }
 
 impl Drains {

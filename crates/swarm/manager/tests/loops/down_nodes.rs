@@ -41,6 +41,11 @@ fn lost_after(spec: &mut ServiceSpec, time: &str) {
     labels.insert(LOST_AFTER_LABEL.into(), time.into());
 }
 
+fn cache_volume(spec: &mut ServiceSpec) {
+    local_volume(spec);
+    lost_after(spec, "5m");
+}
+
 fn set_default(sim: &Sim, time: &str) {
     let id = sim.view().the_cluster().unwrap().id.clone();
     sim.write(|tx| {
@@ -127,9 +132,7 @@ fn labels_and_local_volumes_set_how_long_a_task_waits() {
         ("10m", "", false, 10),
         ("", "2m", false, 2),
         ("0s", "2m", false, 0),
-        ("", "", true, 5),
-        ("", "1m", true, 5),
-        ("", "20m", true, 20),
+        ("5m", "20m", true, 5),
         ("1m", "", true, 1),
     ] {
         let sim = Sim::with_web(1, |spec| {
@@ -140,6 +143,17 @@ fn labels_and_local_volumes_set_how_long_a_task_waits() {
         });
         set_default(&sim, default);
         check_moves_after(sim, minutes * MINUTE);
+    }
+}
+
+#[test]
+fn only_the_services_own_label_ends_the_wait_for_data() {
+    for default in ["", "1m", "20m"] {
+        let mut sim = Sim::with_web(1, local_volume);
+        set_default(&sim, default);
+        let home = cut(&mut sim);
+        sim.advance(60 * MINUTE);
+        assert!(sim.live("web").iter().all(|task| task.node_id == home));
     }
 }
 
@@ -180,7 +194,7 @@ fn a_waiting_task_moves_when_another_node_can_run_it() {
 
 #[test]
 fn draining_a_node_that_is_down_ends_the_wait() {
-    let mut sim = Sim::with_web(1, local_volume);
+    let mut sim = Sim::with_web(1, cache_volume);
     let node = cut(&mut sim);
     sim.advance(MINUTE);
     sim.set_availability(&node, Availability::Drain);
@@ -247,7 +261,7 @@ fn a_stall_does_not_give_a_task_the_spec_of_a_paused_update() {
 #[test]
 fn a_task_in_its_restart_delay_waits_for_the_node_with_its_volume() {
     for (away, returns_home) in [(MINUTE, true), (6 * MINUTE, false)] {
-        let mut sim = Sim::with_web(1, local_volume);
+        let mut sim = Sim::with_web(1, cache_volume);
         let task = sim.live("web")[0].clone();
         sim.write(|tx| {
             tx.edit_task(&task.id, |it| {

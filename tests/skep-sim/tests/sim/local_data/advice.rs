@@ -44,7 +44,7 @@ fn vanish(swarm: &mut Swarm, labels: &[(&str, &str)]) -> (&'static str, crate::s
 #[test]
 fn a_start_without_data() {
     check_moves("started without volume data", 2, |swarm| {
-        let first = deploy(swarm, &spec("db", 1, &["data"], &[]));
+        let first = deploy(swarm, &spec("db", 1, &["data"], &WAITS_5M));
         swarm.power_off(first);
         swarm.run_for(350);
         swarm.power_on(first);
@@ -121,7 +121,7 @@ fn a_restore_that_has_forgotten_a_move_without_a_copy() {
 #[test]
 fn a_copy_on_a_node_that_was_off_during_a_restore() {
     check_moves("started without volume data", 2, |swarm| {
-        let other = other_than(deploy(swarm, &spec("db", 1, &["data"], &[])));
+        let other = other_than(deploy(swarm, &spec("db", 1, &["data"], &WAITS_5M)));
         let backup = swarm.view();
         swarm.move_service("db", other, true).unwrap();
         swarm.run_for(SETTLE_SECONDS);
@@ -137,7 +137,7 @@ fn a_copy_on_a_node_that_was_off_during_a_restore() {
 #[test]
 fn a_start_after_the_wait_for_a_vanished_volume() {
     check_moves("started without volume data", 1, |swarm| {
-        let (node, _) = vanish(swarm, &[]);
+        let (node, _) = vanish(swarm, &WAITS_5M);
         swarm.run_for(300);
         node
     });

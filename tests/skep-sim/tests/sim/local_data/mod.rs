@@ -1,6 +1,7 @@
 //! The rules of the manual's `local-data.md`.
 
 mod advice;
+mod defaults;
 mod kept_data;
 mod model;
 mod rules;
@@ -15,6 +16,8 @@ use crate::swarm::{Container, Swarm, container_of, service};
 
 /// Enough for a move, or for a task to be replaced on a node that has just failed.
 const SETTLE_SECONDS: u64 = 40;
+/// The labels of a service that may start without its data.
+const WAITS_5M: [(&str, &str); 1] = [("skep.lost-after", "5m")];
 
 /// `mounts` has names of volumes and paths, with `:ro` after those that are read-only.
 fn spec(name: &str, replicas: u64, mounts: &[&str], labels: &[(&str, &str)]) -> ServiceSpec {

@@ -177,7 +177,7 @@ fn the_copy_of_a_move_whose_target_died_at_the_end_is_not_data() {
 #[test]
 fn a_jump_of_the_clock_does_not_end_the_wait_for_a_node() {
     with_local_volumes(&WORKERS, |swarm| {
-        let first = deploy(swarm, &spec("db", 1, &["data"], &[]));
+        let first = deploy(swarm, &spec("db", 1, &["data"], &WAITS_5M));
         swarm.power_off(first);
         swarm.run_for(30);
         swarm.shift_clocks([3600; 3]);

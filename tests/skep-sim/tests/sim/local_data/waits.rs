@@ -245,7 +245,7 @@ fn an_update_does_not_stop_a_task_whose_successor_would_wait_for_data() {
 #[test]
 fn a_task_that_gives_up_one_volume_stays_with_its_others() {
     with_local_volumes(&WORKERS, |swarm| {
-        let first = deploy(swarm, &spec("db", 1, &["data", "extra"], &[]));
+        let first = deploy(swarm, &spec("db", 1, &["data", "extra"], &WAITS_5M));
         // Any other node has fewer tasks.
         let mut busy = spec("busy", 3, &[], &[]);
         constrain(&mut busy, &format!("node.id=={first}"));

@@ -12,7 +12,6 @@ use skep_objects::ErrorKind;
 use skep_objects::labels::STACK;
 use skep_objects::labels::data::NEVER;
 use skep_objects::swarmkit::mount::{Type, VolumeOptions};
-use skep_objects::swarmkit::update_config::UpdateOrder;
 use skep_objects::swarmkit::{Annotations, ContainerSpec, Mount, ServiceSpec, service_spec::Mode};
 use skep_objects::{
     AUTOSCALE_MAX_LABEL, COMPOSE_LABEL, IMAGE_VOLUME_LABEL, LOST_AFTER_LABEL, go_bool,
@@ -60,9 +59,9 @@ pub async fn add(
         Err(error) => return unreadable(&service.name, new, old, &error).map(Some),
     };
     set_mounts(&mut new.mounts, service, &paths);
-    let Some(first) = new.mounts.iter().find(|it| is_from_image(it)) else {
+    if !new.mounts.iter().any(is_from_image) {
         return Ok(None);
-    };
+    }
     // The default for local data in Compose files. With other volumes, the client has decided on it.
     let is_other_volume =
         |it: &Mount| matches!(it.r#type(), Type::Volume | Type::Cluster) && !is_from_image(it);
@@ -72,14 +71,7 @@ pub async fn add(
         let wait = service.labels.entry(LOST_AFTER_LABEL.to_owned());
         wait.or_insert_with(|| NEVER.to_owned());
     }
-    // Later specs have the mount when local data is checked.
-    let starts_first = spec
-        .update
-        .iter()
-        .any(|it| it.order() == UpdateOrder::StartFirst);
-    Ok((starts_first && old.is_none()).then(|| {
-        format!("with start-first, two tasks of {} write to {} during an update. For a database, use stop-first", service.name, first.target)
-    }))
+    Ok(None)
 }
 
 /// An image is read only once. So if its registry has just resolved it, and then fails, the deployment has to be repeated.

@@ -30,6 +30,7 @@ use super::restart::StartWindow;
 use super::service::{self, Mode};
 use super::slot::{self, SlotKey, Tasks};
 use crate::clock::MonotonicTime;
+use crate::data_location::slot::single_writer_source;
 use crate::pass::Pass;
 use crate::volumes::replicated::update_blocker;
 
@@ -138,6 +139,10 @@ pub fn advance(
         service = begin(pass, &service)?;
     }
     let mut config = Config::of(&service);
+    if config.order == UpdateOrder::StartFirst && single_writer_source(pass.tx, &service).is_some()
+    {
+        config.order = UpdateOrder::StopFirst;
+    }
     let tasks = seen.slots.iter().flat_map(|(_, tasks)| tasks);
     if let Some(why) = data_moves::missing_data(pass.tx, &service, tasks, pass.now) {
         let reason = format!("because the new task could not start: {why}. Then update again");

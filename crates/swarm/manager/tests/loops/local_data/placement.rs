@@ -93,7 +93,7 @@ fn a_cache_and_a_volume_on_a_file_server_are_placed_as_in_docker() {
 #[test]
 fn a_start_without_the_data_is_recorded_until_an_operator_chooses() {
     for returns in [true, false] {
-        let mut sim = database(|_| ());
+        let mut sim = database(|spec| label(spec, LOST_AFTER_LABEL, "5m"));
         sim.set_node_state("n1", Down);
         sim.advance(6 * MINUTE);
         sim.set_node_state("n1", Ready);
@@ -295,6 +295,7 @@ fn a_group_leaves_a_lost_node_for_one_that_suits_all_whichever_task_is_placed_fi
         let member = |constraint: Option<&'static str>| {
             move |spec: &mut ServiceSpec| {
                 label(spec, DATA_LABEL, "data");
+                label(spec, LOST_AFTER_LABEL, "5m");
                 if let Some(constraint) = constraint {
                     constrain(spec, constraint);
                 }

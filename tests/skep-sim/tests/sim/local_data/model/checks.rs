@@ -6,7 +6,7 @@ use super::*;
 const DOCKER_OUTAGE_SECONDS: u64 = 20;
 /// What a new leader of dockerd adds to that.
 const ELECTION_GRACE_SECONDS: u64 = 15;
-const DEFAULT_WAIT: Duration = Duration::from_secs(300);
+const QUEUE_WAIT: Duration = Duration::from_secs(300);
 /// Services whose mounts are preferred or not local, with their replicas.
 const WITHOUT_DATA: [(&str, usize); 3] = [("cache", 3), ("uploads", 2), ("scratch", 1)];
 
@@ -23,12 +23,12 @@ impl Model<'_, '_> {
         for (node, since) in &self.failed {
             // Restored managers wait for the node that had the data at the time of their backup.
             let is_awaited = self.swarm.has_volume(node, "queue") || self.has_restored;
-            let has_run_out = self.swarm.now() + Duration::from_secs(1) >= *since + DEFAULT_WAIT;
+            let has_run_out = self.swarm.now() + Duration::from_secs(1) >= *since + QUEUE_WAIT;
             self.may_lose_queue |= is_awaited && (has_run_out || self.drained.contains(node));
         }
     }
 
-    /// Data is never lost with `never`. Without that label it is lost only after the wait, and that is reported.
+    /// Data is never lost with `never`. With a time it is lost only after that, and that is reported.
     fn check_data(&mut self) {
         if let [.., previous, last] = containers(self.swarm, "db.1")[..] {
             assert!(

@@ -66,7 +66,7 @@ impl<'a, 'b> Model<'a, 'b> {
         let cache_label =
             (sabotage == Some(Sabotage::CachesWait)).then_some(("skep.lost-after", "5m"));
         swarm.create(&spec("db", 1, &["data"], &[("skep.lost-after", db_waits)]));
-        swarm.create(&spec("queue", 1, &["queue"], &[]));
+        swarm.create(&spec("queue", 1, &["queue"], &[("skep.lost-after", "5m")]));
         swarm.create(&spec(
             "files",
             1,
