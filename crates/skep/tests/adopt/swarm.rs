@@ -78,10 +78,6 @@ impl SwarmHosts {
             // If none is set, dockerd reports the default from its next start on.
             *pool = json!(["10.0.0.0/8"]);
         }
-        // The migration of a manager adds it.
-        if let Some(labels) = facts["swarm"]["Spec"]["Labels"].as_object_mut() {
-            labels.remove(skep_objects::KEEP_DIGESTS_LABEL);
-        }
         plain(&mut facts);
         facts
     }
@@ -102,10 +98,6 @@ impl SwarmHosts {
         assert!(said.contains("This host runs skep."), "{said}");
         self.await_services(manager);
         same(&self.facts(manager), before);
-        if self.get(host, "/info")["Swarm"]["ControlAvailable"] == true {
-            let labels = &self.get(manager, "/swarm")["Spec"]["Labels"];
-            assert_eq!(labels[skep_objects::KEEP_DIGESTS_LABEL], "true");
-        }
     }
 }
 

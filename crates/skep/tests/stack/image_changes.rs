@@ -47,7 +47,6 @@ fn an_image_changes_only_on_request() {
     publish(2);
     update(host, "db", "--limit-memory 64m", false);
     update(host, "db", "--force --no-resolve-image", false);
-    skep("swarm update --keep-digests true");
     update(host, "db", "--force", false);
     skep("swarm update --keep-digests false");
     let said = update(host, "db", "--force", true);

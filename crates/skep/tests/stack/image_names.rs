@@ -119,13 +119,28 @@ fn a_built_name_means_the_newest_build_in_the_swarm() {
         200
     );
     assert_eq!(service(second, "app")["ImageDigest"], digest);
+    let said = run(
+        Host::skep,
+        first,
+        "service update -d --limit-memory 200m app",
+    );
+    assert!(
+        said.contains("does not replace the image from another node"),
+        "{said}"
+    );
+    assert_eq!(service(second, "app")["ImageDigest"], digest);
+    runs(&cluster, "app", &[1, 1]);
+    run(Host::docker, worker, "rmi -f app");
+    a_service_follows_the_worker_that_has_built_its_image(&cluster);
+
     // The manager that is asked has an older build.
+    build(second, "app", 2);
     run(Host::skep, first, "service update -d --force app");
     runs(&cluster, "app", &[2, 2]);
     run(Host::docker, first, "service update -d --force pinned");
     assert_eq!(image_of(first, "pinned"), pinned);
 
-    run(Host::docker, worker, "rmi -f app");
+    run(Host::docker, second, "rmi -f app");
     let said = run(Host::skep, first, "service update -d --image app app");
     assert!(said.contains("the service keeps sha256:"), "{said}");
     runs(&cluster, "app", &[2, 2]);
@@ -271,6 +286,28 @@ fn a_stack_that_never_resolves_follows_its_name_when_tasks_are_replaced() {
         run(Host::docker, host, &deploy);
         runs(&cluster, "shop_app", &[expected]);
     }
+}
+
+fn a_service_follows_the_worker_that_has_built_its_image(cluster: &Cluster) {
+    let [manager, builder, other] = [0, 3, 4].map(|index| &cluster.hosts[index]);
+    build(builder, "job", 1);
+    run(Host::skep, manager, &format!("{CREATE} job job"));
+    runs(cluster, "job", &[1]);
+    build(builder, "job", 2);
+    run(Host::skep, manager, "service update -d --force job");
+    runs(cluster, "job", &[2]);
+    build(other, "job", 3);
+    let said = run(Host::skep, manager, "service update -d --force job");
+    runs(cluster, "job", &[2]);
+    let (_, advice) = said.split_once("name it as ").unwrap();
+    let pinned = advice.split_whitespace().next().unwrap();
+    run(
+        Host::skep,
+        manager,
+        &format!("service update -d --image {pinned} job"),
+    );
+    runs(cluster, "job", &[3]);
+    run(Host::skep, manager, "service rm job");
 }
 
 fn the_use_of_a_workers_build_is_reported(manager: &Host, worker: &Host) {

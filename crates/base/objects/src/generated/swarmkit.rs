@@ -2231,6 +2231,9 @@ pub struct ImageResolution {
     /// The registry is slow. The leader keeps the spec aside, and repeats the lookup with this request.
     #[prost(message, optional, tag = "6")]
     pub pending: ::core::option::Option<ImageRequest>,
+    /// The node whose tag gave the digest. Empty for a registry's, and if 0.3.0 has resolved the name.
+    #[prost(string, tag = "7")]
+    pub node_id: ::prost::alloc::string::String,
 }
 /// skep's own: what a client's request says about its image, apart from the spec.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

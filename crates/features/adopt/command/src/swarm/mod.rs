@@ -9,7 +9,6 @@
 //! ```
 
 mod docker_state;
-mod keep_digests;
 mod kernel;
 mod node_files;
 mod survey;
@@ -194,9 +193,6 @@ impl Part for Swarm {
         let mut findings = self.reach_swarm(skep, "skep")?;
         if findings.is_empty() {
             findings = self.reactivate(skep, "skep");
-            if matches!(managed_node(skep), Ok(Some(_))) {
-                findings.extend(keep_digests::turn_on(skep));
-            }
         }
         Ok(findings)
     }

@@ -51,14 +51,14 @@ pub async fn pin(
     inherited::keep_if_unchanged(lookup, spec, old, warnings).await
 }
 
-/// The swarm's setting for Docker's behaviour.
+/// True, as in Docker, unless the swarm's setting turns it off.
 fn keeps_digests(api: &Daemon) -> bool {
     let Ok(view) = api.swarm.view() else {
-        return false;
+        return true;
     };
     view.the_cluster()
         .and_then(|cluster| labels_of_swarm(cluster)?.get(KEEP_DIGESTS_LABEL))
-        .is_some_and(|value| go_bool::parse(value) == Some(true))
+        .is_none_or(|value| go_bool::parse(value) != Some(false))
 }
 
 /// Like [`pin`], for the dry run of a deployment, which copies no image.
@@ -291,6 +291,8 @@ fn store(
         None if found.is_from_registry || found.tag_nanos == 0 => resolve::now_nanos(),
         None => 0,
     };
+    let known = same.and_then(ContainerSpec::resolved);
+    let known_node = known.map(|it| &it.node_id).filter(|id| !id.is_empty());
     let pinned = || format!("{}@{}", wanted.name.familiar(), found.digest);
     new.image = same.map_or_else(pinned, |it| it.image.clone());
     new.image_resolution = Some(ImageResolution {
@@ -298,6 +300,7 @@ fn store(
         // dockerd finds no digest for a local build, so its clients read back the name.
         shows_digest: found.is_from_registry && (wanted.has_digest || lookup.request.is_old_client),
         is_from_registry: found.is_from_registry,
+        node_id: known_node.unwrap_or(&found.node_id).clone(),
         // A node whose clock is ahead must not block later builds.
         unix_nanos: since.max(found.tag_nanos.min(resolve::now_nanos())),
         ..ImageResolution::default()

@@ -19,6 +19,8 @@ pub struct Resolved {
     pub is_confirmed: bool,
     /// When the newest tag in the swarm was set.
     pub tag_nanos: i64,
+    /// The node whose tag it is, if that is known.
+    pub node_id: String,
     /// The image was built on another node, which may have the only copy because no service runs it yet.
     pub is_built_elsewhere: bool,
     pub warning: Option<String>,
@@ -58,6 +60,7 @@ pub async fn resolve(
                 is_from_registry: true,
                 is_confirmed,
                 tag_nanos: tag.map_or(0, |it| it.info.unix_nanos),
+                node_id: String::new(),
                 is_built_elsewhere: false,
                 warning: hidden.map(warning),
             });
@@ -71,9 +74,11 @@ pub async fn resolve(
         name.domain() != DEFAULT_DOMAIN && !matches!(error, ImageError::NotInRegistry(_));
     if expects_hub || has_registry_failed {
         let name = name.familiar();
-        found.warning = Some(format!(
+        let outage = format!(
             "image {name} cannot be resolved in its registry, so a node's image is used: {error}"
-        ));
+        );
+        let all = Vec::from_iter([outage].into_iter().chain(found.warning.take()));
+        found.warning = Some(all.join("; "));
     }
     Ok(found)
 }
@@ -94,6 +99,7 @@ pub async fn built(
     Ok(Resolved {
         digest,
         tag_nanos: tag.map_or(0, |it| it.info.unix_nanos),
+        node_id: api.swarm.node_id().unwrap_or_default(),
         ..Resolved::default()
     })
 }
@@ -138,6 +144,7 @@ async fn in_swarm(
         .as_ref()
         .and_then(|_| api.images().local_tag(name));
     let mut warning = None;
+    let mut kept = None;
     for tag in newest.into_iter().chain(local) {
         let is_on_worker = tag
             .node
@@ -164,6 +171,27 @@ async fn in_swarm(
         // The node with the newest build may be down. An older one must not roll services back.
         let is_stale = same.is_none() && deployed.is_some_and(|it| it.tag_nanos >= tag_nanos);
         let is_from_registry = same.map_or(!tag.info.is_built, |it| it.is_from_registry);
+        let own_id = || api.swarm.node_id().unwrap_or_default();
+        let node_id = tag
+            .node
+            .as_ref()
+            .map_or_else(own_id, |node| node.id.clone());
+        let of_other_node = deployed.filter(|it| it.node_id != node_id && it.digest != digest);
+        if let Some(deployed) = of_other_node.filter(|_| is_on_worker && !is_stale) {
+            let (name, place) = (name.familiar(), place_of(&tag));
+            kept = Some(Resolved {
+                warning: Some(format!(
+                    "the newest image {name} is on {place}, which is a worker, and does not replace the image from another node. \
+                     To run it, name it as {name}@{digest}"
+                )),
+                ..deployed.clone()
+            });
+            continue;
+        }
+        // This manager has no newer image than the worker's.
+        if kept.is_some() && (is_stale || same.is_some()) {
+            break;
+        }
         // An image that was loaded on all nodes has its newest tag on any of them.
         let is_unexpected = deployed.is_some() || api.images().local_tag(name).is_none();
         if is_on_worker && same.is_none() && is_unexpected {
@@ -177,11 +205,12 @@ async fn in_swarm(
             is_from_registry,
             is_confirmed: false,
             tag_nanos,
+            node_id,
             is_built_elsewhere: tag.node.is_some() && tag.info.is_built && same.is_none(),
             warning,
         });
     }
-    None
+    kept
 }
 
 /// Asks the tag's node, unless that is another one and a service has the digest of this very build already.
@@ -222,6 +251,10 @@ pub fn newest_deployed(api: &Daemon, name: &Reference) -> Option<Resolved> {
         digest: container.image_digest()?.to_owned(),
         is_from_registry,
         tag_nanos,
+        node_id: container
+            .resolved()
+            .map(|it| it.node_id.clone())
+            .unwrap_or_default(),
         ..Resolved::default()
     })
 }
