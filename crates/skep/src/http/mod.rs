@@ -24,7 +24,7 @@ mod containers;
 mod dump;
 mod events;
 mod exec;
-mod label_warnings;
+mod label_check;
 mod logs;
 mod names;
 mod networks;

@@ -12,7 +12,7 @@ use super::Api;
 use super::call::{self, Call, Response};
 use super::cluster::{addresses, networks as swarm};
 use super::error::{ApiError, Result};
-use super::label_warnings;
+use super::label_check;
 use super::version::{answers, requests};
 
 /// Filters that Docker knows.
@@ -161,7 +161,7 @@ async fn absent_network(api: &Api, reference: &str) -> Option<Network> {
 async fn create(mut call: Call) -> Result<Response> {
     let mut request: NetworkCreate = call.json().await?;
     requests::network(call.version, &mut request);
-    let label_warnings = label_warnings::of(Kind::Network, &request);
+    label_check::new(Kind::Network, &request)?;
     let taken = || {
         let text = format!("network with name {} already exists", request.name);
         ApiError::new(skep_objects::ErrorKind::AlreadyExists, text)
@@ -184,7 +184,7 @@ async fn create(mut call: Call) -> Result<Response> {
     } else {
         call.api.engine.networks().create(request).await?
     };
-    label_warnings::created(&created, label_warnings)
+    call::json(StatusCode::CREATED, &created)
 }
 
 /// The one network that `reference` means: full ids first, then names, then beginnings of ids.

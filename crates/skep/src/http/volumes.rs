@@ -8,7 +8,7 @@ use skep_objects::labels::Kind;
 use super::call::{self, Call, Response};
 use super::cluster;
 use super::error::{ApiError, Result};
-use super::label_warnings;
+use super::label_check;
 
 pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
     let engine = call.api.engine.clone();
@@ -18,7 +18,7 @@ pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
         ("GET", ["volumes"]) => list(&call).await,
         ("POST", ["volumes", "create"]) => {
             let mut request: VolumeCreate = call.json_or_default().await?;
-            let label_warnings = label_warnings::of(Kind::Volume, &request);
+            label_check::new(Kind::Volume, &request)?;
             let created = match request.cluster_volume_spec.take() {
                 Some(spec) => cluster::volumes::create(&call, request, spec).await?,
                 None if cluster::volumes::asks_for_replication(&call, &request).await => {
@@ -26,7 +26,7 @@ pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
                 }
                 None => volumes.create(request).await?,
             };
-            label_warnings::created(&created, label_warnings)
+            call::json(StatusCode::CREATED, &created)
         }
         ("POST", ["volumes", "prune"]) => {
             let mut filters = call.query.filters()?;

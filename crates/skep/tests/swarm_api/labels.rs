@@ -1,50 +1,67 @@
-//! Warnings about `skep.*` labels.
+//! Mistakes in `skep.*` labels.
 
 use serde_json::json;
 use skep_testkit::Host;
 
-use crate::swarm_api::{call, get, service, updated};
+use crate::swarm_api::{call, get, service};
 
-const MISSPELT: &str = "skep.htpp";
-
-pub fn misspelt_labels_are_accepted_with_a_warning(host: &Host) {
+pub fn misspelt_labels_are_refused(host: &Host) {
     let mut spec = service("labelled");
-    spec["Labels"] = json!({MISSPELT: "a.test"});
-    let (status, created) = call(host, "POST", "/services/create", Some(&spec));
-    assert_eq!(status, 201, "{created}");
-    for answer in [created, updated(host, "/services/labelled", "", &spec)] {
-        let warnings = answer["Warnings"].to_string();
-        assert!(
-            warnings.contains(MISSPELT) && warnings.contains("skep.http"),
-            "{answer}"
-        );
-    }
-    assert_eq!(
-        get(host, "/services/labelled")["Spec"]["Labels"],
-        spec["Labels"]
+    spec["Labels"] = json!({"skep.htpp": "a.test"});
+    let (status, answer) = call(host, "POST", "/services/create", Some(&spec));
+    assert_eq!(status, 400, "{answer}");
+    assert!(
+        answer.to_string().contains("did you mean skep.http?"),
+        "{answer}"
     );
+
+    let (status, answer) = call(host, "POST", "/services/create", Some(&service("labelled")));
+    assert_eq!(status, 201, "{answer}");
+    let node = format!("node update --label-add skep.rebalance=auto {}", host.name);
+    for (line, reason) in [
+        (
+            "service update -d --label-add skep.http.basic-auth=users labelled",
+            "unknown label",
+        ),
+        (&node, "has no effect on a node"),
+        (
+            "volume create --label skep.http=a.test labelled",
+            "has no effect on a volume",
+        ),
+        (
+            "volume create --label skep.backup=daily labelled",
+            "invalid value of label skep.backup",
+        ),
+        (
+            "network create -d overlay --label skep.x=1 labelled",
+            "unknown label",
+        ),
+        (
+            "config create --label skep.x=1 labelled /etc/hostname",
+            "unknown label",
+        ),
+        (
+            "secret create --label skep.x=1 labelled /etc/hostname",
+            "unknown label",
+        ),
+        (
+            "create --label skep.http.auth=users none",
+            "has no effect on a container",
+        ),
+    ] {
+        let refusal = host.docker(&Vec::from_iter(line.split(' '))).refused();
+        assert!(refusal.contains(reason), "{line}: {refusal}");
+    }
     host.docker(&["service", "rm", "labelled"]).ok();
 
-    let node = host.skep(&[
-        "node",
-        "update",
-        "--label-add",
-        "skep.rebalance=auto",
-        &host.name,
-    ]);
+    let mut swarm = get(host, "/swarm");
+    swarm["Spec"]["Labels"] = json!({"skep.webhok": "http://192.0.2.1/"});
+    let path = format!("/swarm/update?version={}", swarm["Version"]["Index"]);
+    let (status, answer) = call(host, "POST", &path, Some(&swarm["Spec"]));
+    assert_eq!(status, 400, "{answer}");
     assert!(
-        node.stderr.contains("has no effect on a node"),
-        "{}",
-        node.stderr
-    );
-    host.docker(&["node", "update", "--label-rm", "skep.rebalance", &host.name])
-        .ok();
-    let mut swarm = get(host, "/swarm")["Spec"].clone();
-    swarm["Labels"] = json!({"skep.webhok": "http://192.0.2.1/"});
-    let warnings = updated(host, "/swarm", "", &swarm)["Warnings"].to_string();
-    assert!(
-        warnings.contains("did you mean skep.webhook?"),
-        "{warnings}"
+        answer.to_string().contains("did you mean skep.webhook?"),
+        "{answer}"
     );
 
     let stack = "services: {a: {image: none, deploy: {labels: {skep.http: 'https://a.test'}}}}";
@@ -64,16 +81,4 @@ pub fn misspelt_labels_are_accepted_with_a_warning(host: &Host) {
         refusal.contains("failed to create service s_a") && refusal.contains("without a scheme"),
         "{refusal}"
     );
-
-    let created = host.skep(&[
-        "volume",
-        "create",
-        "--label",
-        "skep.http=a.test",
-        "labelled",
-    ]);
-    let warning = "label skep.http has no effect on a volume: set it on a service";
-    assert!(created.stderr.contains(warning), "{}", created.stderr);
-    assert_eq!(created.ok().trim(), "labelled");
-    host.docker(&["volume", "rm", "labelled"]).ok();
 }

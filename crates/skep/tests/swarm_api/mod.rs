@@ -99,7 +99,7 @@ fn managers_answer_as_docker_s_do() {
     logs(host);
     events(host);
     rebalancing(host);
-    labels::misspelt_labels_are_accepted_with_a_warning(host);
+    labels::misspelt_labels_are_refused(host);
 }
 
 #[test]

@@ -5,9 +5,10 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use skep_lease::{ReplicaSet, VolumeRecord as _};
 use skep_objects::TaskRow;
-use skep_objects::problems::{NodeFacts, Problem, ServiceFacts, problems};
+use skep_objects::labels::mistakes;
+use skep_objects::problems::{Level, NodeFacts, Problem, ServiceFacts, Subject, problems};
 use skep_objects::skep_v1::NodeLoad;
-use skep_objects::swarmkit::{Node, Task};
+use skep_objects::swarmkit::{Node, Service, Task};
 use skep_store::records::Record as _;
 use skep_store::{StoreObject as _, View};
 
@@ -58,6 +59,7 @@ impl LeaderServices {
         found.extend(self.iter().flat_map(|service| service.problems(view)));
         found.extend(address_problems::of(view, SystemTime::now()));
         found.extend(PendingLookup::problems(view));
+        found.extend(view.services().filter_map(|service| label_problem(service)));
         found.extend(of_leader);
         found.sort_by_key(|problem| problem.level);
         found
@@ -95,6 +97,21 @@ impl LeaderServices {
             .chain(records.flatten().map(|it| it.to_string()))
             .collect()
     }
+}
+
+/// An earlier release or dockerd may have accepted these labels.
+fn label_problem(service: &Service) -> Option<Problem> {
+    let found = mistakes::of_service(service.spec.as_ref()?);
+    (!found.is_empty()).then(|| Problem {
+        level: Level::Bad,
+        check: "services".to_owned(),
+        source: "labels".to_owned(),
+        text: format!("{} has labels with mistakes", service.name()),
+        why: found.join("; "),
+        advice: "Correct or remove them.".to_owned(),
+        about: vec![Subject::new("services", &service.id, service.name())],
+        ..Problem::default()
+    })
 }
 
 fn row_of(view: &View, task: &Task) -> TaskRow {

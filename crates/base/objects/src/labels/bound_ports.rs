@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 
 use crate::PORTS_LABEL;
 use crate::swarmkit::port_config::{Protocol, PublishMode};
-use crate::swarmkit::{PortConfig, TaskSpec};
+use crate::swarmkit::{PortConfig, ServiceSpec, TaskSpec};
 
 /// A host-mode port with its address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -75,9 +75,60 @@ pub fn of(spec: Option<&TaskSpec>) -> Vec<BoundPort> {
     label.and_then(|it| parse(it).ok()).unwrap_or_default()
 }
 
+/// Fails if an update moves a port from one address to all addresses, as a client does that drops addresses.
+pub fn refuse_opening(old: &ServiceSpec, new: &ServiceSpec) -> Result<(), String> {
+    let is_public = |spec: &ServiceSpec, bound: &BoundPort| {
+        let mut ports = spec.endpoint.iter().flat_map(|endpoint| &endpoint.ports);
+        ports.any(|port| {
+            port.target_port == u32::from(bound.target) && port.protocol() == bound.protocol
+        })
+    };
+    let kept = of(new.task.as_deref());
+    let mut dropped = of(old.task.as_deref()).into_iter();
+    let opened =
+        dropped.find(|port| !kept.contains(port) && is_public(new, port) && !is_public(old, port));
+    let Some(port) = opened else {
+        return Ok(());
+    };
+    let name = new.annotations.as_ref().map_or("", |own| &own.name);
+    Err(format!(
+        "service {name} publishes {port} on one address, and would publish it on all. Docker's CLI drops the addresses of ports. \
+         To open the port, first run: docker service update --container-label-rm {PORTS_LABEL} {name}"
+    ))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::swarmkit::{ContainerSpec, EndpointSpec};
+
+    fn spec(bound: &str, public: &[u32]) -> ServiceSpec {
+        let mut container = ContainerSpec::default();
+        container.labels.insert(PORTS_LABEL.into(), bound.into());
+        let ports = public.iter().map(|target| PortConfig {
+            target_port: *target,
+            ..PortConfig::default()
+        });
+        ServiceSpec {
+            task: Some(TaskSpec::with_container(container).into()),
+            endpoint: Some(EndpointSpec {
+                ports: ports.collect(),
+                ..EndpointSpec::default()
+            }),
+            ..ServiceSpec::default()
+        }
+    }
+
+    #[test]
+    fn one_update_does_not_make_a_bound_port_public() {
+        let bound = "127.0.0.1:5432:5432";
+        let old = spec(bound, &[]);
+        assert!(refuse_opening(&old, &spec("", &[5432])).is_err());
+        for new in [spec("", &[]), spec("", &[80]), spec(bound, &[5432])] {
+            assert_eq!(refuse_opening(&old, &new), Ok(()));
+        }
+        assert_eq!(refuse_opening(&spec("", &[]), &spec("", &[5432])), Ok(()));
+    }
 
     #[test]
     fn every_port_needs_an_address() {

@@ -1,17 +1,16 @@
 //! The `skep.*` labels: features that Docker's API has no field for.
 //!
-//! Each is declared once, in `table.rs`. Warnings, flags, the dashboard's forms and `docs/manual/labels.md` come from there.
+//! Each is declared once, in `table.rs`. Checks, flags, the dashboard's forms and `docs/manual/labels.md` come from there.
 
 pub mod bound_ports;
 pub mod data;
 pub mod extras;
+pub mod mistakes;
 mod parsers;
 pub mod routes;
 pub(crate) mod table;
-mod warnings;
 
 pub use table::SECTIONS;
-pub use warnings::warnings;
 
 /// The prefix of skep's own labels.
 pub const PREFIX: &str = "skep.";

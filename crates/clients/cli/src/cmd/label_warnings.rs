@@ -1,4 +1,4 @@
-//! Shows warnings about `skep.*` labels.
+//! Shows the daemon's warnings, and finds mistakes in the `skep.*` labels of a stack before it is deployed.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use crate::compose::Stack;
 use crate::context::Context;
 use crate::error::CliError;
 
-/// Prints those that skep's daemon has added to the answer that creates or updates an object.
+/// Prints the warnings that skep's daemon has added to an answer.
 pub(super) fn print(context: &Context, answer: &Value) {
     for warning in answer["Warnings"].as_array().into_iter().flatten() {
         context.warn(&format!(
@@ -22,7 +22,7 @@ pub(super) fn print(context: &Context, answer: &Value) {
     }
 }
 
-/// Those that deploying the stack would give. Its services have the labels of its volumes.
+/// The mistakes in a stack's labels. Its services have the labels of its volumes.
 pub(super) fn of_stack(stack: &Stack) -> Vec<String> {
     let kinds = [
         (Kind::Network, &stack.networks),
@@ -35,7 +35,7 @@ pub(super) fn of_stack(stack: &Stack) -> Vec<String> {
         for spec in specs {
             let name = spec["Name"].as_str().unwrap_or_default();
             all.extend(
-                labels::warnings(kind, spec)
+                labels::mistakes::of_spec(kind, spec)
                     .iter()
                     .map(|it| format!("{name}: {it}")),
             );

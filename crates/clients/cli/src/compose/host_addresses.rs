@@ -24,6 +24,17 @@ pub(super) fn normalise(services: &mut Map<String, Value>) {
     }
 }
 
+/// For `stack config`: in Docker's format, only a port's short form can have an address.
+pub(super) fn to_short_form(services: &mut Map<String, Value>) {
+    normalise(services);
+    let lists = services
+        .values_mut()
+        .filter_map(|service| service.get_mut("ports")?.as_array_mut());
+    for port in lists.flatten().filter(|port| port["host_ip"].is_string()) {
+        *port = entry(port).into();
+    }
+}
+
 /// Moves the ports that still have an address to the label. Returns a notice for each service that has some.
 pub(super) fn move_to_label(services: &mut Map<String, Value>) -> Result<Vec<String>, CliError> {
     let mut notices = Vec::new();

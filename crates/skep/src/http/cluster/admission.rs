@@ -3,13 +3,13 @@
 use http::StatusCode;
 use skep_api::{ApiError, ChangeKind, Result, ServiceChange, secret_variables};
 use skep_objects::api::service as api;
-use skep_objects::convert::service::to_spec;
-use skep_objects::labels::Kind;
+use skep_objects::convert::service::{from_spec, to_spec};
+use skep_objects::labels::{Kind, bound_ports};
 use skep_objects::swarmkit::{self as proto, container_spec::PullOptions};
 
 use super::networks;
 use crate::http::call::Call;
-use crate::http::{label_warnings, version};
+use crate::http::{label_check, version};
 
 pub async fn admit(
     call: Call,
@@ -24,7 +24,11 @@ pub async fn admit(
     {
         return Err(ApiError::invalid(refusal));
     }
-    let label_warnings = label_warnings::of(Kind::Service, &body);
+    let current_spec = current.as_ref().and_then(|it| it.spec.as_ref());
+    // A rollback ignores the body.
+    if kind != ChangeKind::Rollback {
+        label_check::update(Kind::Service, &body, &current_spec.map(from_spec))?;
+    }
     version::services::drop_newer(call.version, &mut body);
     let mut spec = to_spec(body)?;
     // A deployment may create networks and secrets first. In a dry run, a missing one counts as a change.
@@ -38,7 +42,9 @@ pub async fn admit(
             allow(StatusCode::NOT_FOUND, found)?;
         }
     }
-    let current_spec = current.as_ref().and_then(|it| it.spec.as_ref());
+    if let Some(current) = current_spec.filter(|_| kind != ChangeKind::Rollback) {
+        bound_ports::refuse_opening(current, &spec).map_err(ApiError::invalid)?;
+    }
     let found = secret_variables::resolve(&manager, &mut spec, current_spec).await;
     allow(StatusCode::BAD_REQUEST, found)?;
     if let Some(task) = container(Some(&mut spec)) {
@@ -50,8 +56,7 @@ pub async fn admit(
             }),
         };
     }
-    let mut warnings = Vec::from_iter(without_effect(&spec));
-    warnings.extend(label_warnings);
+    let warnings = Vec::from_iter(without_effect(&spec));
     let mut change = ServiceChange {
         kind,
         spec,

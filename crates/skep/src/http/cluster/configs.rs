@@ -11,7 +11,7 @@ use skep_objects::swarmkit as proto;
 use super::{Manager, ask, filters, lookup};
 use crate::http::call::{self, Call, Response};
 use crate::http::error::{ApiError, Result};
-use crate::http::label_warnings;
+use crate::http::label_check;
 use skep_objects::convert::secret;
 
 /// The configs that a route reaches.
@@ -78,7 +78,7 @@ async fn list(call: &Call, scope: Scope) -> Result<Response> {
 
 async fn create(mut call: Call, scope: Scope) -> Result<Response> {
     let spec: ConfigSpec = call.json().await?;
-    let label_warnings = label_warnings::of(Kind::Config, &spec);
+    label_check::new(Kind::Config, &spec)?;
     // A config with such a name would keep the dashboard from creating its own. Names are unique in any case.
     let name = spec.name.to_lowercase();
     if scope == Scope::Docker
@@ -93,7 +93,7 @@ async fn create(mut call: Call, scope: Scope) -> Result<Response> {
     let created = ask!(manager, create_config, request)?
         .config
         .unwrap_or_default();
-    label_warnings::created(&IdResponse { id: created.id }, label_warnings)
+    call::json(StatusCode::CREATED, &IdResponse { id: created.id })
 }
 
 async fn remove(call: &Call, scope: Scope, id: &str) -> Result<Response> {
@@ -109,14 +109,15 @@ async fn remove(call: &Call, scope: Scope, id: &str) -> Result<Response> {
 
 async fn update(mut call: Call, scope: Scope, id: &str) -> Result<Response> {
     let spec: ConfigSpec = call.json().await?;
-    let label_warnings = label_warnings::of(Kind::Config, &spec);
     let index = call.query.version("config")?;
     let manager = call.api.manager()?;
+    let current = scope.find(&manager, id).await?;
+    label_check::update(Kind::Config, &spec, &secret::from_config(&current).spec)?;
     let request = proto::UpdateConfigRequest {
-        config_id: scope.find(&manager, id).await?.id,
+        config_id: current.id,
         config_version: Some(proto::Version { index }),
         spec: Some(scope.checked(spec)?),
     };
     ask!(manager, update_config, request)?;
-    label_warnings::updated(label_warnings)
+    Ok(call::empty(StatusCode::OK))
 }

@@ -8,7 +8,7 @@ use skep_objects::swarmkit as proto;
 use super::{ask, filters, lookup};
 use crate::http::call::{self, Call, Response};
 use crate::http::error::{ApiError, Result};
-use crate::http::label_warnings;
+use crate::http::label_check;
 use skep_objects::convert::node;
 
 pub async fn route(call: Call, path: &[&str]) -> Result<Response> {
@@ -46,15 +46,16 @@ async fn remove(call: &Call, id: &str) -> Result<Response> {
 
 async fn update(mut call: Call, id: &str) -> Result<Response> {
     let spec: NodeSpec = call.json().await?;
-    let label_warnings = label_warnings::of(Kind::Node, &spec);
     let index = call.query.version("node")?;
-    let spec = node::to_spec(spec)?;
+    let converted = node::to_spec(spec.clone())?;
     let manager = call.api.manager()?;
+    let current = lookup::node(&manager, id).await?;
+    label_check::update(Kind::Node, &spec, &node::from_node(&current).spec)?;
     let request = proto::UpdateNodeRequest {
-        node_id: lookup::node(&manager, id).await?.id,
+        node_id: current.id,
         node_version: Some(proto::Version { index }),
-        spec: Some(spec),
+        spec: Some(converted),
     };
     ask!(manager, update_node, request)?;
-    label_warnings::updated(label_warnings)
+    Ok(call::empty(StatusCode::OK))
 }

@@ -9,7 +9,7 @@ use skep_objects::swarmkit as proto;
 use super::{ask, filters, lookup};
 use crate::http::call::{self, Call, Response};
 use crate::http::error::{ApiError, Result};
-use crate::http::label_warnings;
+use crate::http::label_check;
 
 pub async fn route(call: Call, path: &[&str]) -> Result<Response> {
     match (call.method().as_str(), path) {
@@ -34,7 +34,7 @@ async fn list(call: &Call) -> Result<Response> {
 
 async fn create(mut call: Call) -> Result<Response> {
     let spec: SecretSpec = call.json().await?;
-    let label_warnings = label_warnings::of(Kind::Secret, &spec);
+    label_check::new(Kind::Secret, &spec)?;
     let manager = call.api.manager()?;
     let spec = secret::to_secret_spec(spec);
     for feature in call.api.features {
@@ -44,7 +44,7 @@ async fn create(mut call: Call) -> Result<Response> {
     let created = ask!(manager, create_secret, request)?
         .secret
         .unwrap_or_default();
-    label_warnings::created(&IdResponse { id: created.id }, label_warnings)
+    call::json(StatusCode::CREATED, &IdResponse { id: created.id })
 }
 
 async fn remove(call: &Call, id: &str) -> Result<Response> {
@@ -60,14 +60,15 @@ async fn remove(call: &Call, id: &str) -> Result<Response> {
 
 async fn update(mut call: Call, id: &str) -> Result<Response> {
     let spec: SecretSpec = call.json().await?;
-    let label_warnings = label_warnings::of(Kind::Secret, &spec);
     let index = call.query.version("secret")?;
     let manager = call.api.manager()?;
+    let current = lookup::secret(&manager, id).await?;
+    label_check::update(Kind::Secret, &spec, &secret::from_secret(&current).spec)?;
     let request = proto::UpdateSecretRequest {
-        secret_id: lookup::secret(&manager, id).await?.id,
+        secret_id: current.id,
         secret_version: Some(proto::Version { index }),
         spec: Some(secret::to_secret_spec(spec)),
     };
     ask!(manager, update_secret, request)?;
-    label_warnings::updated(label_warnings)
+    Ok(call::empty(StatusCode::OK))
 }

@@ -1,6 +1,7 @@
 //! `/swarm/*`: the swarm itself, and this node's membership.
 
 use http::StatusCode;
+use serde_json::json;
 use skep_objects::api::swarm::{InitRequest, JoinRequest, SwarmSpec, UnlockKey};
 use skep_objects::convert::swarm;
 use skep_objects::labels::Kind;
@@ -9,7 +10,7 @@ use skep_objects::swarmkit as proto;
 use super::{ask, backup, lookup};
 use crate::http::call::{self, Call, Response};
 use crate::http::error::{ApiError, Result};
-use crate::http::label_warnings;
+use crate::http::label_check;
 
 pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
     let node = call.api.swarm.clone();
@@ -67,7 +68,6 @@ pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
 
 async fn update(mut call: Call) -> Result<Response> {
     let spec: SwarmSpec = call.json().await?;
-    let mut warnings = label_warnings::of(Kind::Swarm, &spec);
     let index = call.query.version("swarm")?;
     let rotation = proto::KeyRotation {
         worker_join_token: rotates(&call, "rotateWorkerToken")?,
@@ -76,6 +76,7 @@ async fn update(mut call: Call) -> Result<Response> {
     };
     let manager = call.api.manager()?;
     let cluster = lookup::cluster(&manager).await?;
+    label_check::update(Kind::Swarm, &spec, &json!({"Labels": cluster.labels()}))?;
     // The body is the whole spec: what it leaves out goes back to its default.
     let spec = swarm::to_spec(spec, swarm::default_spec())?;
     for feature in call.api.features {
@@ -89,6 +90,7 @@ async fn update(mut call: Call) -> Result<Response> {
         rotation: Some(rotation),
     };
     ask!(manager, update_cluster, request)?;
+    let mut warnings = Vec::new();
     // The update has succeeded, also if this manager stops now.
     if let Ok(view) = call.api.swarm.view() {
         let proxies = call.api.facts.config().engine.registries.proxies.clone();
@@ -97,7 +99,11 @@ async fn update(mut call: Call) -> Result<Response> {
             skep_alerts::test_changed_channels(&view, cluster.labels(), &labels, &proxy).await,
         );
     }
-    label_warnings::updated(warnings)
+    // Docker's answer has no body, and its clients ignore one.
+    if warnings.is_empty() {
+        return Ok(call::empty(StatusCode::OK));
+    }
+    call::ok(&json!({"Warnings": warnings}))
 }
 
 /// A boolean as Go parses it; anything else is refused.

@@ -17,7 +17,7 @@ use super::call::{self, Call, Response};
 use super::error::{ApiError, Result};
 use super::version::{answers, requests};
 use super::{attach, logs, terminal_size, websocket};
-use crate::http::label_warnings;
+use crate::http::label_check;
 
 /// What clients send as the body of a start that has none: `{}`, `null` and a line's end.
 const EMPTY_JSON_LEN: usize = 7;
@@ -160,7 +160,7 @@ async fn create(mut call: Call) -> Result<Response> {
     let platform = call.version.knows(41, call.query.given("platform"));
     // The configuration's fields and two more share one object.
     let config: api::Config = decode::from_json(&body)?;
-    let label_warnings = label_warnings::of(Kind::Container, &config);
+    label_check::new(Kind::Container, &config)?;
     let rest: HostAndNetworkConfig = decode::from_json(&body)?;
     if config == api::Config::default() {
         return Err(ApiError::invalid(
@@ -184,7 +184,6 @@ async fn create(mut call: Call) -> Result<Response> {
     )?;
     let created = call.api.engine.create_container(request).await?;
     warnings.splice(..0, created.warnings);
-    warnings.extend(label_warnings);
     let answer = CreateResponse {
         id: created.id,
         warnings,

@@ -2,7 +2,6 @@
 
 use serde_json::{Value, json};
 
-use crate::cmd::label_warnings;
 use crate::cmd::objects::text;
 use crate::context::Context;
 use crate::error::CliError;
@@ -41,7 +40,6 @@ pub(super) async fn create(context: &Context, matches: &Matches) -> Result<(), C
         }
     }
     let answer = context.client.post("/networks/create", &body).await?;
-    label_warnings::print(context, &answer);
     if let Some(warning) = answer["Warning"]
         .as_str()
         .filter(|warning| !warning.is_empty())

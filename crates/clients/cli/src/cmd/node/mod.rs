@@ -228,8 +228,7 @@ async fn change_spec(
         return Ok(Some(text(&node, "/ID").to_owned()));
     }
     let path = format!("/nodes/{}", text(&node, "/ID"));
-    let answer = Update::of(&path, &node).send(context, &spec).await?;
-    super::label_warnings::print(context, &answer);
+    Update::of(&path, &node).send(context, &spec).await?;
     Ok(None)
 }
 

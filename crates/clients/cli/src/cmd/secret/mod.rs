@@ -14,7 +14,6 @@ use self::pretty::pretty;
 use super::objects::{TemplateRules, each, inspect, text};
 use super::rollout::Rollout;
 use super::versions;
-use crate::cmd::label_warnings;
 use crate::context::Context;
 use crate::error::{CliError, io_text, join};
 use crate::grammar::{Arity, Command, Matches, command};
@@ -168,7 +167,6 @@ async fn create(context: &Context, matches: &Matches, kind: &ObjectKind) -> Resu
         .client
         .post(&format!("{}/create", kind.path), &body)
         .await?;
-    label_warnings::print(context, &answer);
     println!("{}", text(&answer, "/ID"));
     Ok(())
 }

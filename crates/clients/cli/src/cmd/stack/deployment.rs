@@ -13,7 +13,6 @@ use super::project::{Prepared, remove_unused_images};
 use super::remove::list;
 use super::services::{Deployment, ImageResolution};
 use super::{digests, files, of_stack, prune, release, volumes};
-use crate::cmd::label_warnings;
 use crate::cmd::objects::text;
 use crate::cmd::releases::Releases;
 use crate::cmd::service::{Rollback, not_updated, wait};
@@ -292,19 +291,17 @@ async fn create_networks(
             continue;
         }
         context.report(&format!("Creating network {name}"));
-        let answer = create_network(context, body).await.map_err(|error| {
-            CliError::new(format!(
-                "failed to create network {name}: {}",
-                error.message
-            ))
-        })?;
+        let answer = context
+            .client
+            .post("/networks/create", body)
+            .await
+            .map_err(|error| {
+                CliError::new(format!(
+                    "failed to create network {name}: {}",
+                    error.message
+                ))
+            })?;
         created.push(text(&answer, "/Id").to_owned());
     }
     Ok(())
-}
-
-async fn create_network(context: &Context, body: &Value) -> Result<Value, CliError> {
-    let answer = context.client.post("/networks/create", body).await?;
-    label_warnings::print(context, &answer);
-    Ok(answer)
 }

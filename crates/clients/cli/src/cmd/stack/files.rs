@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 use skep_client::url;
 
-use crate::cmd::label_warnings;
 use crate::cmd::objects::text;
 use crate::cmd::versions::{self, Version};
 use crate::context::Context;
@@ -57,7 +56,6 @@ async fn create(
         .map_err(|error| {
             CliError::new(format!("failed to create {kind} {name}: {}", error.message))
         })?;
-    label_warnings::print(context, &answer);
     let object = serde_json::json!({"ID": answer["ID"], "Spec": {"Name": name}});
     Ok(Version { number: 1, object })
 }

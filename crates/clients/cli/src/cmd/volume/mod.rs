@@ -12,7 +12,6 @@ pub(super) use self::backup::COMMANDS as BACKUP_COMMANDS;
 use self::cluster::{cluster_spec, cluster_status};
 use super::listing::{self, Listing};
 use super::objects::{TemplateRules, label_text, text};
-use crate::cmd::label_warnings;
 use crate::cmd::versioned::Update;
 use crate::context::Context;
 use crate::error::CliError;
@@ -130,7 +129,6 @@ async fn create(context: &Context, matches: &Matches) -> Result<(), CliError> {
         body["ClusterVolumeSpec"] = spec;
     }
     let answer = context.client.post("/volumes/create", &body).await?;
-    label_warnings::print(context, &answer);
     println!("{}", text(&answer, "/Name"));
     Ok(())
 }

@@ -145,6 +145,8 @@ fn load_as(
         if !options.is_shown || dialect == Dialect::Compose {
             host_addresses::normalise(services);
             ignored_keys::merge_equal_ports(services);
+        } else if dialect == (Dialect::Docker { exact: false }) {
+            host_addresses::to_short_form(services);
         } else {
             warnings.extend(ignored_keys::remove_host_addresses(services));
         }

@@ -1,5 +1,8 @@
-//! Finds `skep.*` labels that are unknown, on the wrong kind of object, or have an invalid value. They are not refused:
-//! a newer version may know them.
+//! Finds `skep.*` labels that are unknown, on the wrong kind of object, or have an invalid value.
+//!
+//! A new mistake is refused, because a misspelt label may leave a route open or turn backups off.
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -8,32 +11,66 @@ use serde_json::Value;
 use super::{Kind, PREFIX, all, find};
 use crate::CERTIFICATE_LABEL;
 use crate::similar_word::nearest;
+use crate::swarmkit::ServiceSpec;
 
 /// The rest is counted.
-const MAX_WARNINGS: usize = 20;
+const MAX_LISTED: usize = 20;
 /// A longer name is not compared with the known ones, and is shown in part.
 const MAX_NAME_CHARS: usize = 64;
 
-/// The warnings for the spec of an object, as the Engine API has it. For a service, that includes the labels of its
+/// The mistakes in the spec of an object, as the Engine API has it. For a service, that includes the labels of its
 /// containers and volumes.
 #[must_use]
-pub fn warnings(kind: Kind, spec: &Value) -> Vec<String> {
+pub fn of_spec(kind: Kind, spec: &Value) -> Vec<String> {
+    listed(in_spec(kind, spec))
+}
+
+/// The same without the mistakes that the object has already, which must not block other updates.
+#[must_use]
+pub fn added(kind: Kind, spec: &Value, current: &Value) -> Vec<String> {
+    let known = BTreeSet::from_iter(in_spec(kind, current));
+    listed(in_spec(kind, spec).filter(|mistake| !known.contains(mistake)))
+}
+
+/// The mistakes of a stored service.
+#[must_use]
+pub fn of_service(spec: &ServiceSpec) -> Vec<String> {
+    let own = spec.annotations.iter();
+    let own = own.map(|annotations| (Kind::Service, &annotations.labels));
+    let container = spec.container_spec();
+    let of_container = container.map(|container| (Kind::ServiceContainer, &container.labels));
+    let mounts = container
+        .into_iter()
+        .flat_map(|container| &container.mounts);
+    let volumes =
+        mounts.filter_map(|mount| Some((Kind::Volume, &mount.volume_options.as_ref()?.labels)));
+    let objects = own.chain(of_container).chain(volumes);
+    listed(objects.flat_map(|(kind, labels)| in_labels(kind, labels)))
+}
+
+fn in_labels(kind: Kind, labels: &BTreeMap<String, String>) -> impl Iterator<Item = String> {
+    let labels = labels.iter();
+    labels.filter_map(move |(name, value)| mistake(kind, name, value))
+}
+
+fn in_spec(kind: Kind, spec: &Value) -> impl Iterator<Item = String> {
     let container = &spec["TaskTemplate"]["ContainerSpec"];
     let mounts = container["Mounts"].as_array().into_iter().flatten();
     let volumes = mounts.map(|mount| (Kind::Volume, &mount["VolumeOptions"]));
     let objects = [(kind, spec), (Kind::ServiceContainer, container)];
-    let mut found = objects
-        .into_iter()
-        .chain(volumes)
-        .flat_map(|(kind, object)| {
-            let labels = object["Labels"].as_object().into_iter().flatten();
-            labels.filter_map(move |(name, value)| {
-                warning(kind, name, value.as_str().unwrap_or_default())
-            })
-        });
-    let mut first: Vec<String> = found.by_ref().take(MAX_WARNINGS).collect();
-    first.extend(found.next().map(|_| "more labels have mistakes".to_owned()));
-    first.extend(missing_certificate(spec).filter(|_| kind == Kind::Secret));
+    let objects = objects.into_iter().chain(volumes);
+    let of_labels = objects.flat_map(|(kind, object)| {
+        let labels = object["Labels"].as_object().into_iter().flatten();
+        labels.filter_map(move |(name, value)| {
+            mistake(kind, name, value.as_str().unwrap_or_default())
+        })
+    });
+    of_labels.chain(missing_certificate(spec).filter(|_| kind == Kind::Secret))
+}
+
+fn listed(mut all: impl Iterator<Item = String>) -> Vec<String> {
+    let mut first: Vec<String> = all.by_ref().take(MAX_LISTED).collect();
+    first.extend(all.next().map(|_| "more labels have mistakes".to_owned()));
     first
 }
 
@@ -49,7 +86,7 @@ fn missing_certificate(secret: &Value) -> Option<String> {
 }
 
 /// The value is left out: it may be a secret.
-fn warning(kind: Kind, name: &str, value: &str) -> Option<String> {
+fn mistake(kind: Kind, name: &str, value: &str) -> Option<String> {
     name.get(..PREFIX.len())
         .filter(|it| it.eq_ignore_ascii_case(PREFIX))?;
     let Some(label) = find(name) else {
@@ -122,9 +159,9 @@ mod tests {
                 "unknown label {name:?} on {}; did you mean {meant}?",
                 kind.name()
             );
-            assert_eq!(warning(kind, name, "x"), Some(expected));
+            assert_eq!(mistake(kind, name, "x"), Some(expected));
         }
-        let elsewhere = warning(Kind::Network, "skep.bakup", "x").unwrap();
+        let elsewhere = mistake(Kind::Network, "skep.bakup", "x").unwrap();
         assert!(
             elsewhere.ends_with("did you mean skep.backup? Set it on a volume"),
             "{elsewhere}"
@@ -138,13 +175,25 @@ mod tests {
         let labels = json!({"skep.backup": "@daily", "skep.http": "8080", "skeptic": "1", "é": ""});
         let spec = json!({"Labels": labels, "TaskTemplate": {"ContainerSpec": container}});
         assert_eq!(
-            warnings(Kind::Service, &spec),
+            of_spec(Kind::Service, &spec),
             [
                 "label skep.backup has no effect on a service: set it on a volume",
                 "invalid value of label skep.http: must be domains, such as shop.example.com:8080",
                 "label skep.http has no effect on a service's containers: set it on a service (--label, or deploy.labels in a stack file)",
                 "unknown label \"skep.zzzzzzzzzzzz\" on a volume",
             ]
+        );
+    }
+
+    #[test]
+    fn an_update_may_keep_a_mistake_but_not_add_one() {
+        let current = json!({"Labels": {"skep.htpp": "a"}});
+        assert_eq!(added(Kind::Service, &current, &current), [""; 0]);
+        let more = json!({"Labels": {"skep.htpp": "a", "skep.http.basic-auth": "users"}});
+        let found = added(Kind::Service, &more, &current);
+        assert!(
+            matches!(&found[..], [one] if one.contains("basic-auth")),
+            "{found:?}"
         );
     }
 
@@ -157,8 +206,8 @@ mod tests {
             ("skep.backup.to", "s3://bucket", "backups"),
             ("skep.backup.to", "sftp:nas:backups", "sftp:nas"),
         ] {
-            assert_eq!(warning(Kind::Volume, name, valid), None);
-            let text = warning(Kind::Volume, name, invalid).unwrap();
+            assert_eq!(mistake(Kind::Volume, name, valid), None);
+            let text = mistake(Kind::Volume, name, invalid).unwrap();
             assert!(text.starts_with("invalid value of label"), "{text}");
         }
     }
@@ -167,7 +216,7 @@ mod tests {
     fn a_certificate_secret_needs_a_certificate_and_a_key() {
         let count = |data: &str| {
             let spec = json!({"Labels": {"skep.certificate": ""}, "Data": STANDARD.encode(data)});
-            warnings(Kind::Secret, &spec).len()
+            of_spec(Kind::Secret, &spec).len()
         };
         let certificate = "-----BEGIN CERTIFICATE-----";
         let both = format!("{certificate}\n-----BEGIN EC PRIVATE KEY-----");
@@ -175,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn no_label_warns_where_it_belongs_and_the_number_of_warnings_is_limited() {
+    fn no_label_is_a_mistake_where_it_belongs_and_the_list_is_limited() {
         for label in all() {
             assert_eq!(
                 all().filter(|it| it.name == label.name).count(),
@@ -187,16 +236,16 @@ mod tests {
                 label
                     .on
                     .iter()
-                    .all(|kind| warning(*kind, label.name, "").is_none())
+                    .all(|kind| mistake(*kind, label.name, "").is_none())
             );
         }
-        assert_eq!(warning(Kind::Volume, "skep.snapshot.monday", ""), None);
+        assert_eq!(mistake(Kind::Volume, "skep.snapshot.monday", ""), None);
         let many: serde_json::Map<_, _> = (0..1000)
             .map(|it| (format!("skep.{it}"), json!("")))
             .collect();
         assert_eq!(
-            warnings(Kind::Config, &json!({"Labels": many})).len(),
-            MAX_WARNINGS + 1
+            of_spec(Kind::Config, &json!({"Labels": many})).len(),
+            MAX_LISTED + 1
         );
     }
 }
