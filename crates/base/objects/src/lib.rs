@@ -34,6 +34,7 @@ pub mod backup_destination;
 pub mod backup_state;
 pub mod canary;
 pub mod capabilities;
+pub mod changed_defaults;
 mod commit;
 pub mod convert;
 pub mod copied_files;

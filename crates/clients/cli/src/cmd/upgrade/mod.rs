@@ -2,6 +2,7 @@
 
 mod audit;
 mod autolock;
+mod differences;
 mod health;
 mod lock;
 mod node;
@@ -28,7 +29,7 @@ pub(super) const COMMANDS: &[Command] = &[command(
     "[OPTIONS] FILE [FILE...]",
     "Upgrade skep on all nodes, one at a time",
     Arity::AtLeast(1),
-    "--dry-run\n--monitor duration=15s\n--sha256 list\n--ssh list\n--timeout duration=2m0s",
+    "--accept-labels\n--dry-run\n--monitor duration=15s\n--sha256 list\n--ssh list\n--timeout duration=2m0s",
     |c, m| Box::pin(run(c, m)),
 )];
 

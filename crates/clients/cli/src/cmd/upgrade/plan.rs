@@ -6,6 +6,7 @@ use skep_objects::api::{node::Node as ApiNode, swarm::Swarm, swarm::UnlockKey, s
 use skep_objects::capabilities::OUTDATED;
 
 use super::autolock::Unlocker;
+use super::differences;
 use super::health::leader_of_all_managers;
 use super::node::{File, Node};
 use super::requests::eventually;
@@ -29,6 +30,7 @@ impl Plan {
             files.push(File::open(path, matches.list("sha256")).await?);
         }
         let (nodes, skipped) = nodes(context, matches.list("ssh")).await?;
+        differences::check(context, matches.flag("accept-labels")).await?;
         Ok(Self {
             files,
             nodes,

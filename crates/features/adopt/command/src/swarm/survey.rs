@@ -1,6 +1,9 @@
 //! Dry-run findings for the swarm: what is not migrated, and when migrating a manager would lose quorum.
 
 use serde_json::Value;
+use skep_objects::changed_defaults;
+use skep_objects::convert::service::to_spec;
+use skep_objects::labels::{Kind, mistakes};
 
 use super::kernel::{can_encrypt, lacks_mesh};
 use super::worker;
@@ -60,6 +63,7 @@ pub(super) fn survey(host: &Host) -> Result<Vec<Finding>> {
     findings.extend(quorum(&host.dockerd.get("/nodes")?));
     let services = host.dockerd.get("/services")?;
     findings.extend(each(&services).filter_map(service));
+    findings.extend(each(&services).flat_map(changed_defaults));
     let secrets = host.dockerd.get("/secrets")?;
     findings.extend(each(&secrets).filter_map(secret));
     Ok(findings)
@@ -151,6 +155,19 @@ fn service(service: &Value) -> Option<Finding> {
         let what = format!("Service {name} uses a cluster volume. Its plugin is not migrated.");
         Finding::warning(what, "Install the plugin on each node after the migration.")
     })
+}
+
+/// What skep's managers do differently, and the labels that they will report.
+fn changed_defaults(service: &Value) -> Vec<Finding> {
+    let name = text(&service["Spec"], "Name");
+    let labels = mistakes::of_spec(Kind::Service, &service["Spec"]).into_iter();
+    let labels = labels.map(|mistake| Finding::warning(format!("Service {name}: {mistake}."), ""));
+    // A plugin's spec has no mounts, and does not convert.
+    let spec = serde_json::from_value(service["Spec"].clone()).ok();
+    let spec = spec.and_then(|spec| to_spec(spec).ok());
+    let changes = spec.iter().flat_map(changed_defaults::of_service);
+    let changes = changes.map(|change| Finding::warning(change.what, change.way_out));
+    changes.chain(labels).collect()
 }
 
 fn secret(secret: &Value) -> Option<Finding> {
