@@ -20,6 +20,9 @@ pub struct Stack {
     pub host_paths: BTreeMap<String, BTreeSet<String>>,
     /// The number of the newest release. 0 if it has none.
     pub release: u64,
+    /// The names of the variables that had a value in its last deployment.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub variables: BTreeSet<String>,
 }
 
 /// By which rules its file is read.

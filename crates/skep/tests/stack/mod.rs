@@ -10,6 +10,7 @@ mod image_names;
 mod ports_and_names;
 mod redeploy;
 mod registry_faults;
+mod safe_defaults;
 mod unresolved_images;
 
 use std::path::PathBuf;

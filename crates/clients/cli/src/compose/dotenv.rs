@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use skep_objects::encoding;
 
 use super::decryption::Decryption;
@@ -27,6 +28,8 @@ pub(super) struct Variables {
     /// `None` if encrypted files are taken as they are.
     pub(super) decryption: Option<Arc<Decryption>>,
     unset: RefCell<BTreeSet<String>>,
+    /// The names that were asked for, and have a value that is not empty. Shared by all files of the stack.
+    filled: Arc<Mutex<BTreeSet<String>>>,
     ignored_mistakes: RefCell<Vec<String>>,
     /// Shared by all files of the stack.
     pub(super) budget: Budget,
@@ -74,6 +77,7 @@ impl Variables {
             encrypted,
             decryption: self.decryption.clone(),
             unset: RefCell::default(),
+            filled: Arc::clone(&self.filled),
             ignored_mistakes: RefCell::default(),
             budget: self.budget.clone(),
         })
@@ -92,7 +96,15 @@ impl Variables {
         {
             decryption.note_misuse(name);
         }
-        value.or_else(|| self.files.get(name).cloned())
+        let value = value.or_else(|| self.files.get(name).cloned());
+        if value.as_ref().is_some_and(|value| !value.is_empty()) {
+            self.filled.lock().insert(name.to_owned());
+        }
+        value
+    }
+
+    pub(super) fn filled(&self) -> BTreeSet<String> {
+        self.filled.lock().clone()
     }
 
     pub(super) fn with_decryption(self, decryption: Option<Arc<Decryption>>) -> Self {

@@ -102,14 +102,11 @@ pub(super) async fn deploy_files(
         Some(_) => ImageResolution::KeepUnchanged,
         None => ImageResolution::from_flag(matches.text("resolve-image"))?,
     };
-    if !matches.given("detach") && !matches.flag("quiet") && !is_dry && !matches.flag("atomic") {
+    if detaches(matches) && !matches.given("detach") && !matches.flag("quiet") && !is_dry {
         eprintln!(
             "Since --detach=false was not specified, tasks will be created in the background."
         );
-        // Docker's announcement, which says nothing about skep.
-        if !crate::program::is_skep() {
-            eprintln!("In a future release, --detach=false will become the default.");
-        }
+        eprintln!("In a future release, --detach=false will become the default.");
     }
     let mut stack = stack?;
     manager_only(context).await?;
@@ -122,6 +119,9 @@ pub(super) async fn deploy_files(
     }
     let dialect = running_dialect::of_stack(loaded.dialect, &stack, &labelled);
     let notice = running_dialect::record(name, dialect, &mut stack, &labelled);
+    if matches.flag("sops") || !matches.given("sops") {
+        sops::refuse_ciphertext(&stack, options.sops_keys.is_some())?;
+    }
     sops::warnings(&stack)
         .iter()
         .for_each(|warning| eprintln!("{warning}"));
@@ -201,6 +201,14 @@ fn files_flag(text: &str) -> Result<Option<Files>, CliError> {
     }
 }
 
+/// Only under the name `docker` does the command return early by default.
+fn detaches(matches: &Matches) -> bool {
+    if matches.given("detach") {
+        return matches.flag("detach");
+    }
+    !program::is_skep() && !matches.flag("atomic")
+}
+
 fn makes_release(matches: &Matches) -> bool {
     program::is_skep() || RELEASE_FLAGS.iter().any(|flag| matches.given(flag))
 }
@@ -262,7 +270,7 @@ async fn check_and_deploy(
     }
     let options = DeployOptions {
         prunes: release.prune,
-        detaches: matches.flag("detach") && (matches.given("detach") || !release.atomic),
+        detaches: detaches(matches),
         release: is_release.then_some(release),
         resolve,
         builds,

@@ -1,15 +1,15 @@
-//! The user's keys for `--sops`, and warnings of encrypted files that are deployed as they are.
+//! The user's keys for `--sops`, and the refusal of ciphertext that would be deployed as it is.
 
 use std::path::PathBuf;
 
 use base64::Engine as _;
+use serde_json::Value;
 use skep_sops::{Keys, is_encrypted};
 
 use crate::caller;
 use crate::cmd::objects::text;
 use crate::compose::Stack;
 use crate::error::CliError;
-use crate::json::elements;
 
 /// From the places where the program `sops` looks for them.
 pub(super) fn users_keys() -> Result<Keys, CliError> {
@@ -38,26 +38,34 @@ pub(super) fn users_keys() -> Result<Keys, CliError> {
     })
 }
 
+/// A new database would take the ciphertext, which is public, as its password.
+pub(super) fn refuse_ciphertext(stack: &Stack, has_keys: bool) -> Result<(), CliError> {
+    let is_encrypted_file = |body: &&Value| {
+        let content = base64::engine::general_purpose::STANDARD.decode(text(body, "/Data"));
+        content.is_ok_and(|content| is_encrypted(&content))
+    };
+    let has_ciphertext = |spec: &&Value| is_encrypted(spec.to_string().as_bytes());
+    let mut files = stack.secrets.iter().chain(&stack.configs);
+    let found = files
+        .find(is_encrypted_file)
+        .or_else(|| stack.services.iter().find(has_ciphertext));
+    let Some(object) = found else {
+        return Ok(());
+    };
+    let remedy = if has_keys {
+        "Only secrets, configs and env files are decrypted"
+    } else {
+        "Deploy with --sops to decrypt it, or with --sops=false to keep it encrypted"
+    };
+    Err(CliError::new(format!(
+        "{} would get a value that SOPS has encrypted. {remedy}",
+        text(object, "/Name")
+    )))
+}
+
+/// For encrypted files that are mounted. The application may decrypt them itself.
 pub(super) fn warnings(stack: &Stack) -> Vec<String> {
     let mut encrypted = Vec::new();
-    for body in stack.secrets.iter().chain(&stack.configs) {
-        let content = base64::engine::general_purpose::STANDARD.decode(text(body, "/Data"));
-        if content.is_ok_and(|content| is_encrypted(&content)) {
-            encrypted.push(format!(
-                "WARNING: {} is encrypted, and is deployed as it is: add --sops",
-                text(body, "/Name")
-            ));
-        }
-    }
-    for spec in &stack.services {
-        let mut variables = elements(&spec["TaskTemplate"]["ContainerSpec"]["Env"]);
-        if variables.any(|entry| is_encrypted(text(entry, "").as_bytes())) {
-            encrypted.push(format!(
-                "WARNING: {} gets encrypted variables as they are: add --sops",
-                text(spec, "/Name")
-            ));
-        }
-    }
     for path in &stack.project_paths {
         // Opening a pipe would block.
         if std::path::Path::new(path).is_file()

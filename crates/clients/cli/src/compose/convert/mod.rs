@@ -66,6 +66,10 @@ pub(crate) struct Stack {
     pub added_aliases: BTreeSet<String>,
     /// The images that only a build can supply, because the file does not name them.
     pub built_images: Vec<String>,
+    /// The names of the variables that the file uses, and that have a value.
+    pub filled_variables: BTreeSet<String>,
+    /// The names of those that are not set, and have no default.
+    pub unset_variables: BTreeSet<String>,
 }
 
 struct Parts<'a> {
@@ -171,6 +175,13 @@ pub(crate) fn convert(loaded: &StackFile, stack: &str) -> Result<Stack, CliError
             .map_err(|error| CliError::new(format!("service {name}: {}", error.message)))?;
         parts.variables.budget.spend_on(&spec)?;
         converted.services.push(spec);
+        // A variable that a service only names gets the caller's value.
+        let variables = service["environment"].as_object().into_iter().flatten();
+        for (name, _) in variables.filter(|(_, value)| value.is_null()) {
+            if parts.variables.get(name).is_none() {
+                converted.unset_variables.insert(name.clone());
+            }
+        }
         let volumes = service["volumes"].as_array().into_iter().flatten();
         let paths = volumes
             .filter(|it| it[IS_PROJECT_PATH] == true)
@@ -190,6 +201,8 @@ pub(crate) fn convert(loaded: &StackFile, stack: &str) -> Result<Stack, CliError
         .extend(variable_secrets(&parts, &converted.services));
     converted.project_dir = (!crate::caller::is_hidden()).then(|| loaded.dir.clone());
     converted.built_images.clone_from(&loaded.built_images);
+    converted.filled_variables = loaded.variables.filled();
+    converted.unset_variables.extend(loaded.variables.unset());
     converted.is_for_compose = loaded.is_for_compose;
     if loaded.dialect == Dialect::Compose {
         converted.added_aliases.clone_from(&loaded.added_aliases);

@@ -16,6 +16,7 @@ use std::path::PathBuf;
 
 use serde_json::Value;
 use skep_objects::api::node::Node;
+use skep_objects::problems::list;
 use skep_objects::stack::{self, Dialect, Files};
 
 pub(super) use self::archive::{LargeFiles, digest_of, remove_unused_images};
@@ -62,14 +63,14 @@ pub(super) async fn prepare(
             )));
         }
         guards::check_other_stacks(context, &mut draft).await?;
-        let record = survey(context, &request, &mut draft).await?;
+        let record = survey(context, &request, &mut draft, stack).await?;
         return Ok(prepared(draft, record, Vec::new()));
     }
     let nodes: Vec<Node> = get(&context.client, "/nodes").await?;
     defaults::apply(&mut draft, &stack.added_aliases, &nodes)?;
     draft.add_absolute_paths();
     draft.add_paths_of_pwd(request.source);
-    let record = survey(context, &request, &mut draft).await?;
+    let record = survey(context, &request, &mut draft, stack).await?;
     let mut large_files = Vec::new();
     match record.as_ref().and_then(|record| record.directory.as_ref()) {
         Some(directory) if directory.files == Files::Copy => {
@@ -99,6 +100,7 @@ async fn survey(
     context: &Context,
     request: &Request<'_>,
     draft: &mut Draft,
+    stack: &Stack,
 ) -> Result<Option<stack::Stack>, CliError> {
     if !request.surveys {
         return Ok(None);
@@ -108,15 +110,31 @@ async fn survey(
         stack_file: request.stack_file.clone(),
         ..draft.survey_request()
     };
-    let Some(survey) = record::survey(context, request.name, &asked).await? else {
+    let Some(mut survey) = record::survey(context, request.name, &asked).await? else {
         return Ok(None);
     };
+    refuse_forgotten(&survey.stack, stack)?;
+    survey.stack.variables.clone_from(&stack.filled_variables);
     draft.notices.extend(survey.notices);
     let warnings = survey.warnings.iter();
     draft
         .warnings
         .extend(warnings.map(|warning| format!("WARNING: {warning}")));
     Ok(Some(survey.stack))
+}
+
+/// A forgotten `.env` would empty passwords and paths.
+fn refuse_forgotten(record: &stack::Stack, stack: &Stack) -> Result<(), CliError> {
+    let forgotten = Vec::from_iter(record.variables.intersection(&stack.unset_variables));
+    let Some(first) = forgotten.first() else {
+        return Ok(());
+    };
+    Err(CliError::new(format!(
+        "these variables had a value in the last deployment of stack {}, and are not set: {}. \
+         Set them, or allow an empty value by writing ${{{first}:-}}",
+        record.name,
+        list(forgotten.iter().map(|name| name.as_str()))
+    )))
 }
 
 fn prepared(draft: Draft, record: Option<stack::Stack>, large_files: Vec<LargeFiles>) -> Prepared {
