@@ -103,5 +103,10 @@ pub enum DataSource {
         has_secret: bool,
     },
     /// It cannot be restored.
-    Missing { why: String },
+    Missing {
+        why: String,
+        /// Its backups could not be looked up, so a repetition may find one.
+        #[serde(default)]
+        may_have_backup: bool,
+    },
 }

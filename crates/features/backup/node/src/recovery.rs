@@ -92,7 +92,10 @@ impl Backups {
         let source = if !hosts.is_empty() {
             DataSource::Replicas { hosts }
         } else if let Some(why) = unreadable {
-            DataSource::Missing { why }
+            DataSource::Missing {
+                why,
+                may_have_backup: true,
+            }
         } else if is_settled && !is_replicated && wanted.successor_with_volume().is_some() {
             // Its slot has accepted it. Of any other volume there, only the successor can tell whether it was restored.
             DataSource::Present
@@ -100,10 +103,15 @@ impl Backups {
             return None;
         } else if is_path(name) || deployed.has_foreign_storage() {
             let why = "it is a directory of the host".to_owned();
-            DataSource::Missing { why }
+            DataSource::Missing {
+                why,
+                may_have_backup: false,
+            }
         } else {
             let found = self.backup_of(&wanted, &deployed, slot, given).await;
             found.unwrap_or_else(|error| DataSource::Missing {
+                may_have_backup: !matches!(error, BackupFailure::NoDestination)
+                    && !error.is_no_backup(),
                 why: match error {
                     BackupFailure::NoDestination => "it has no backups".to_owned(),
                     error => error.to_string(),

@@ -93,7 +93,7 @@ pub fn decide(
         (None, None) => {
             if let Some(node) = view.nodes().find(|node| is_down(node) && node.runs_skep()) {
                 return Err(ControlError::Invalid(format!(
-                    "cannot tell where the files of stack {} are, because {} is down. If the project is not on that node, pass --files copy",
+                    "cannot tell where the files of stack {} are, because {} is down. Wait for that node, or choose with --files copy or --files in-place",
                     stack.name,
                     hostname(view, &node.id)
                 )));

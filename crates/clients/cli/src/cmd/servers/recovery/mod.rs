@@ -167,7 +167,7 @@ impl Recovery<'_> {
     async fn restore(&self, volume: &LostVolume, node: &Successor) -> Result<(), CliError> {
         let (id, repository, has_secret) = match &volume.source {
             DataSource::Present | DataSource::Replicas { .. } => return Ok(()),
-            DataSource::Missing { why } => return Err(CliError::new(why)),
+            DataSource::Missing { why, .. } => return Err(CliError::new(why)),
             DataSource::Backup {
                 id,
                 repository,
@@ -283,10 +283,17 @@ fn successor_of<'a>(
     successors.iter().find(is_its).unwrap_or(&successors[0])
 }
 
-/// Whether no task waits for this volume, as with that of a global service.
+/// Whether the volume may have a backup, and no task waits for it, as with that of a global service.
 fn would_start_empty(plan: &Plan, volume: &LostVolume) -> bool {
     let lost = plan.nodes.iter().find(|node| node.id == volume.node);
-    lost.is_some_and(|lost| lost.backed_up.contains(&volume.name))
+    let may_have_backup = match volume.source {
+        DataSource::Missing {
+            may_have_backup, ..
+        } => may_have_backup,
+        DataSource::Backup { .. } => true,
+        DataSource::Present | DataSource::Replicas { .. } => false,
+    };
+    may_have_backup && lost.is_some_and(|lost| lost.backed_up.contains(&volume.name))
 }
 
 /// The name under which a volume is restored. A replicated one is restored as a local copy first.

@@ -66,7 +66,7 @@ pub(in crate::cmd::servers) fn print_plan(plan: &Plan, successors: &[Successor])
                 time_and_age(time),
                 bytes_decimal(*size as f64)
             ),
-            DataSource::Missing { why } => format!("CANNOT be restored: {why}"),
+            DataSource::Missing { why, .. } => format!("CANNOT be restored: {why}"),
         };
         println!("  {} {what}", volume.name);
     }
