@@ -11,6 +11,8 @@ pub const RESOLVE_IMAGE_HEADER: &str = "x-skep-resolve-image";
 pub const KEEP_IMAGE: (&str, &str) = (RESOLVE_IMAGE_HEADER, "keep");
 /// The header and value of `--no-resolve-image`, with which a forced update keeps a registry's digest, as other updates do.
 pub const NEVER_RESOLVE: (&str, &str) = (RESOLVE_IMAGE_HEADER, "never");
+/// The header and value of an update that sets no image. A registry's digest then counts as sent, also if the spec hides it.
+pub const SAME_IMAGE: (&str, &str) = (RESOLVE_IMAGE_HEADER, "same");
 /// The header and value with which a name means the image that this manager has just built, whatever a registry has. A client
 /// sends it to `/distribution`, and then with the spec that has the digest from there.
 pub const BUILT_IMAGE: (&str, &str) = ("x-skep-built-image", "true");

@@ -32,6 +32,7 @@ export async function sendService(path, spec, isNewImage = true, typed = "", kee
   const body = new Blob([exactText(spec)], { type: "application/json" });
   const headers = {
     ...(isNewImage || typed ? registryHeaders(spec.TaskTemplate.ContainerSpec?.Image ?? "") : {}),
+    ...(isNewImage ? {} : { "X-Skep-Resolve-Image": "same" }),
     ...(typed ? { "X-Skep-Resolve-Image": String(!typed.includes("@")) } : {}),
     ...(keepsImage ? { "X-Skep-Resolve-Image": "keep" } : {}),
   };
@@ -69,7 +70,7 @@ export function rolloutEffects(service, config, planned) {
   const pause = config?.Delay >= 1e9 ? `, with ${durationText(config.Delay / 1e9)} between batches` : "";
   const order =
     config?.Order === "start-first"
-      ? "Each new task starts before its old one stops."
+      ? "Each new task starts before its old one stops, unless that is the only writer of a local volume or path."
       : "Each old task stops before its new one starts.";
   const failing =
     { rollback: "the service is rolled back", continue: "the update continues" }[

@@ -44,7 +44,11 @@ fn an_image_changes_only_on_request() {
     skep(&format!("{CREATE} db --replicas 0 {db}"));
     skep(&format!("{CREATE} app --replicas 0 {app}"));
     skep(&format!("{CREATE} hooked --replicas 0 {app}"));
+    skep(&format!(
+        "{CREATE} by-name --replicas 0 --no-resolve-image {db}"
+    ));
     publish(2);
+    update(host, "by-name", "--force", false);
     update(host, "db", "--limit-memory 64m", false);
     update(host, "db", "--force --no-resolve-image", false);
     update(host, "db", "--force", false);

@@ -5,7 +5,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 use skep_client::{Client, escape};
 use skep_objects::reference::Reference;
-use skep_objects::service_image::{BUILT_IMAGE, NEVER_RESOLVE, RESOLVE_IMAGE_HEADER};
+use skep_objects::service_image::{BUILT_IMAGE, NEVER_RESOLVE, RESOLVE_IMAGE_HEADER, SAME_IMAGE};
 use tokio::sync::mpsc::unbounded_channel;
 
 use crate::context::Context;
@@ -63,7 +63,8 @@ pub fn service_headers<'a>(
     let resolve = match image {
         Some(image) if image.contains('@') => Some((RESOLVE_IMAGE_HEADER, "false")),
         Some(_) => looked_up.then_some((RESOLVE_IMAGE_HEADER, "true")),
-        None => (!looked_up).then_some(NEVER_RESOLVE),
+        None if looked_up => Some(SAME_IMAGE),
+        None => Some(NEVER_RESOLVE),
     };
     auth.map(|it| ("x-registry-auth", it))
         .into_iter()

@@ -79,7 +79,8 @@ impl Feature for ImagesFeature {
                 keep_hidden_fields(&mut change.spec, current_spec);
             }
             ChangeKind::Apply | ChangeKind::Release => {
-                let request = image_request(call, &change.spec);
+                let mut request = image_request(call, &change.spec);
+                request.never_resolves |= pin::keeps_hidden_digest(call, current_spec);
                 let request = lookup::inherit(request, &change.spec, shown);
                 let may_defer = change.kind == ChangeKind::Apply && can_managers_defer(call);
                 let lookup = if may_defer {

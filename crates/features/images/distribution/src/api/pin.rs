@@ -5,11 +5,11 @@
 
 use std::time::Duration;
 
-use skep_api::Daemon;
+use skep_api::{Call, Daemon};
 use skep_image::{GcState, ImageError, Progress, PullOptions, RegistryAuth};
 use skep_manager::support::labels_of_swarm;
 use skep_objects::reference::{Reference, is_digest, is_hex_id};
-use skep_objects::service_image::{STACK_IMAGE_LABEL, unpinned_warning};
+use skep_objects::service_image::{SAME_IMAGE, STACK_IMAGE_LABEL, unpinned_warning};
 use skep_objects::swarmkit::{ContainerSpec, ImageResolution, Service, ServiceSpec};
 use skep_objects::{KEEP_DIGESTS_LABEL, go_bool};
 
@@ -49,6 +49,14 @@ pub async fn pin(
     });
     let warnings = set_image(lookup, spec, current, allowed, true).await;
     inherited::keep_if_unchanged(lookup, spec, old, warnings).await
+}
+
+/// Whether the client only restarts a service that runs a registry's image.
+pub fn keeps_hidden_digest(call: &Call, current: Option<&ServiceSpec>) -> bool {
+    let resolved = current.and_then(|spec| spec.container_spec()?.resolved());
+    call.header(SAME_IMAGE.0) == SAME_IMAGE.1
+        && resolved.is_some_and(|resolved| resolved.is_from_registry)
+        && keeps_digests(&call.api)
 }
 
 /// True, as in Docker, unless the swarm's setting turns it off.
