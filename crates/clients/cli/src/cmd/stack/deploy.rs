@@ -119,8 +119,8 @@ pub(super) async fn deploy_files(
     }
     let dialect = running_dialect::of_stack(loaded.dialect, &stack, &labelled);
     let notice = running_dialect::record(name, dialect, &mut stack, &labelled);
-    if matches.flag("sops") || !matches.given("sops") {
-        sops::refuse_ciphertext(&stack, options.sops_keys.is_some())?;
+    if options.sops_keys.is_none() && !matches.given("sops") {
+        sops::refuse_ciphertext(&stack)?;
     }
     sops::warnings(&stack)
         .iter()

@@ -39,7 +39,7 @@ pub(super) fn users_keys() -> Result<Keys, CliError> {
 }
 
 /// A new database would take the ciphertext, which is public, as its password.
-pub(super) fn refuse_ciphertext(stack: &Stack, has_keys: bool) -> Result<(), CliError> {
+pub(super) fn refuse_ciphertext(stack: &Stack) -> Result<(), CliError> {
     let is_encrypted_file = |body: &&Value| {
         let content = base64::engine::general_purpose::STANDARD.decode(text(body, "/Data"));
         content.is_ok_and(|content| is_encrypted(&content))
@@ -52,13 +52,8 @@ pub(super) fn refuse_ciphertext(stack: &Stack, has_keys: bool) -> Result<(), Cli
     let Some(object) = found else {
         return Ok(());
     };
-    let remedy = if has_keys {
-        "Only secrets, configs and env files are decrypted"
-    } else {
-        "Deploy with --sops to decrypt it, or with --sops=false to keep it encrypted"
-    };
     Err(CliError::new(format!(
-        "{} would get a value that SOPS has encrypted. {remedy}",
+        "{} would get a value that SOPS has encrypted. On the command line, --sops decrypts it, and --sops=false keeps it encrypted",
         text(object, "/Name")
     )))
 }

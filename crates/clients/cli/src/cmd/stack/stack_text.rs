@@ -89,7 +89,7 @@ impl StackText {
         let read = || {
             let loaded = load(&options)?;
             let stack = convert(&loaded, name)?;
-            super::sops::refuse_ciphertext(&stack, false)?;
+            super::sops::refuse_ciphertext(&stack)?;
             let warnings = [loaded.warnings, label_warnings::of_stack(&stack)].concat();
             Ok((warnings, stack, (loaded.dialect, loaded.fallback_reason)))
         };
