@@ -115,8 +115,8 @@ pub mod support {
 pub mod local_data {
     pub use crate::data_location::claim::Claim;
     pub use crate::data_location::data_move::DataMove;
-    pub use crate::data_location::doubt::{is_in_doubt, is_rival};
-    pub use crate::data_location::empty_source::refusal as empty_source_refusal;
+    pub use crate::data_location::doubt::{confirm as confirm_claim, is_in_doubt, is_rival};
+    pub use crate::data_location::empty_source::refuse_empty_source;
     pub use crate::data_location::inventory::{Inventory, NodeVolume, PathSearch};
     pub use crate::data_location::left_behind::warnings as left_behind_warnings;
     pub use crate::data_location::lost_node::Replacement;

@@ -33,11 +33,11 @@ pub fn allows_overlap(spec: &ServiceSpec) -> bool {
     label(spec, DATA_OVERLAP_LABEL).and_then(go_bool::parse) == Some(true)
 }
 
-/// Whether the service may get an empty source in the place of this volume or path.
+/// The volumes and paths in whose place the service may get an empty source.
 #[must_use]
-pub fn may_leave(spec: &ServiceSpec, source: &str) -> bool {
+pub fn sources_to_leave(spec: &ServiceSpec) -> Vec<String> {
     let listed = label(spec, DATA_LEAVE_LABEL).and_then(|value| parse_sources(value).ok());
-    listed.iter().flatten().any(|listed| listed == source)
+    listed.unwrap_or_default()
 }
 
 fn label<'a>(spec: &'a ServiceSpec, name: &str) -> Option<&'a str> {

@@ -1,7 +1,7 @@
 //! Registers the feature, with its routes.
 
 use skep_api::{
-    ApiError, Call, ChangeKind, Feature, Response, Result, Role, Route, ServiceChange, Setup, call,
+    ApiError, Call, Feature, Response, Result, Role, Route, ServiceChange, Setup, call,
     call_leader, lookup,
 };
 use skep_async_trait::async_trait;
@@ -52,12 +52,6 @@ impl Feature for LocalDataFeature {
             ..Service::default()
         };
         change.warnings.extend(order::notice(&view, &service));
-        if change.kind != ChangeKind::Rollback {
-            let refusal = local_data::empty_source_refusal(&view, &change.spec);
-            if let Some(refusal) = refusal.map_err(|error| ApiError::internal(error.to_string()))? {
-                return Err(ApiError::invalid(refusal));
-            }
-        }
         // The doctor lists unreadable records.
         let left_behind = local_data::left_behind_warnings(&view, &change.spec);
         change.warnings.extend(left_behind.unwrap_or_default());

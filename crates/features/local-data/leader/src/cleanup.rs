@@ -1,8 +1,9 @@
-//! Removes the records of removed nodes, of finished searches, and of services that were removed long ago.
+//! Removes the records of removed nodes, of finished searches, and of services that were removed long ago. It also ends
+//! the doubts about claims that tasks have confirmed.
 
 use std::cmp::Reverse;
 
-use skep_manager::local_data::{Claim, Inventory, NodeVolume, PathSearch};
+use skep_manager::local_data::{Claim, Inventory, NodeVolume, PathSearch, confirm_claim};
 use skep_store::records::{NamedRecord as _, Record as _};
 use skep_store::{Tx, TxError};
 
@@ -39,6 +40,12 @@ pub fn run(tx: &mut Tx) -> Result<(), TxError> {
         .take(MAX_REMOVALS)
         .collect();
     searches.iter().try_for_each(|it| it.remove(tx))?;
+    let doubted = Claim::all(tx)
+        .flatten()
+        .filter(|claim| claim.doubted.is_some());
+    for claim in Vec::from_iter(doubted) {
+        confirm_claim(tx, claim)?;
+    }
     let is_unconfirmed = |it: &Claim| {
         tx.service_by_name(&it.service).is_none() && !NodeVolume::is_on(tx, &it.source, &it.node)
     };

@@ -2,6 +2,7 @@
 
 use http::StatusCode;
 use skep_api::{ApiError, ChangeKind, Result, ServiceChange, secret_variables};
+use skep_manager::local_data::refuse_empty_source;
 use skep_objects::api::service as api;
 use skep_objects::convert::service::{from_spec, to_spec};
 use skep_objects::labels::{Kind, bound_ports};
@@ -66,6 +67,10 @@ pub async fn admit(
     let call = call.with(api.daemon.clone());
     for feature in api.features {
         feature.admit_service(&call, &mut change).await?;
+    }
+    // Last, because the volumes of a new image change the mounts.
+    if kind != ChangeKind::Rollback {
+        refuse_empty_source(&api.swarm.view()?, &change.spec).map_err(ApiError::invalid)?;
     }
     Ok(change)
 }

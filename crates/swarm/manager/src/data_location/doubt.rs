@@ -5,9 +5,11 @@ use std::time::Duration;
 use skep_objects::local_data::storage::Storage;
 use skep_objects::swarmkit::{Task, TaskState, node_status::State};
 use skep_objects::volume_moves::Content;
-use skep_store::View;
+use skep_store::records::NamedRecord as _;
+use skep_store::{Tx, TxError, View};
 
 use super::claim::Claim;
+use super::inventory::Inventory;
 use super::mounts::DataUse;
 use super::names::{Read, argument_for, describe, hostname};
 use super::search::{copies, is_namesake};
@@ -35,6 +37,26 @@ pub fn is_in_doubt(view: &View, slot: &DataSlot, claim: &Claim) -> bool {
     !slot
         .tasks(view)
         .any(|task| task.node_id == *claim.node && has_run_since(task))
+}
+
+/// Ends the doubt about a claim whose task has kept running since the restore. Otherwise it would return at the task's next start.
+pub fn confirm(tx: &mut Tx, mut claim: Claim) -> Result<(), TxError> {
+    let now = tx.now().seconds;
+    let is_settled = claim
+        .doubted
+        .is_some_and(|at| now > at + CORRECTION_SECONDS);
+    let Some(slot) = is_settled.then(|| DataSlot::of_claim(tx, &claim)).flatten() else {
+        return Ok(());
+    };
+    let has_reported = match tx.node(&claim.node) {
+        Some(node) => state(node) == State::Ready && !Inventory::is_due(tx, node)?,
+        None => false,
+    };
+    if !has_reported || is_in_doubt(tx, &slot, &claim) {
+        return Ok(());
+    }
+    claim.doubted = None;
+    claim.put(tx)
 }
 
 /// Why the slot's task waits until it is known which copy is its data. A claim that is in doubt is compared with the nodes first.

@@ -5,7 +5,7 @@ use std::path::Path;
 use skep_lease::replica_set::mounts;
 use skep_lease::{ReplicaSet, VolumeRecord as _};
 use skep_objects::DATA_LEAVE_LABEL;
-use skep_objects::labels::data::may_leave;
+use skep_objects::labels::data::sources_to_leave;
 use skep_objects::local_data::storage::Storage;
 use skep_objects::swarmkit::{Mount, Service, ServiceSpec};
 use skep_store::{StoreObject as _, View};
@@ -18,8 +18,13 @@ use super::names::{Read, describe, is_path};
 use super::slot::DataSlot;
 use crate::volumes::replicated::named;
 
-/// Why the stored service of this name cannot get this spec.
-pub fn refusal(view: &View, spec: &ServiceSpec) -> Read<Option<String>> {
+/// The error says why the stored service of this name cannot get this spec.
+pub fn refuse_empty_source(view: &View, spec: &ServiceSpec) -> Result<(), String> {
+    let refusal = refusal(view, spec).map_err(|error| error.to_string())?;
+    refusal.map_or(Ok(()), Err)
+}
+
+fn refusal(view: &View, spec: &ServiceSpec) -> Read<Option<String>> {
     let name = spec.annotations.as_ref().map_or("", |own| &own.name);
     let Some(service) = view.service_by_name(name) else {
         return Ok(None);
@@ -32,7 +37,7 @@ pub fn refusal(view: &View, spec: &ServiceSpec) -> Read<Option<String>> {
     let new_mounts = mounts(spec.task.as_deref());
     let is_kept = |old: &Mount| new_mounts.iter().any(|new| source(new) == source(old));
     for old in mounts(current.task.as_deref()) {
-        if is_kept(old) || may_leave(&spec, source(old)) {
+        if is_kept(old) {
             continue;
         }
         let Some(new) = successor(old, mounts(current.task.as_deref()), new_mounts) else {
@@ -42,12 +47,23 @@ pub fn refusal(view: &View, spec: &ServiceSpec) -> Read<Option<String>> {
         for number in slots.iter().map(|slot| slot.number).chain([1]) {
             let old_source = expand(service, number, source(old));
             let new_source = expand(service, number, source(new));
+            if may_leave(service, number, &spec, &old_source) {
+                continue;
+            }
             if is_data(view, service, number, &old_source)? && !has_files(view, &new_source)? {
                 return Ok(Some(explain(name, old, &new_source)));
             }
         }
     }
     Ok(None)
+}
+
+/// Whether the operator has given up this volume or path of a slot.
+pub(super) fn may_leave(service: &Service, slot: u64, spec: &ServiceSpec, source: &str) -> bool {
+    let listed = sources_to_leave(spec);
+    listed
+        .iter()
+        .any(|name| expand(service, slot, name) == source)
 }
 
 fn source(mount: &Mount) -> &str {

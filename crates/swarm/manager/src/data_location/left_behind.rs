@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use skep_lease::replica_set::mounts;
-use skep_objects::labels::data::may_leave;
 use skep_objects::local_data::storage::Storage;
 use skep_objects::swarmkit::{Service, ServiceSpec, Task, TaskSpec};
 use skep_store::View;
 
 use super::claim::{Claim, has_never_run};
 use super::copied_mounts::keep_for_docker;
+use super::empty_source::may_leave;
 use super::mounts::expand;
 use super::names::{Read, describe};
 use super::placement::last_placed;
@@ -56,7 +56,9 @@ pub(super) fn dropped_by(view: &View, slot: &DataSlot, task: &Task) -> Read<BTre
     let spec = slot.service.spec.as_ref();
     let sources = claims.into_iter().map(|claim| claim.source);
     Ok(sources
-        .filter(|source| !spec.is_some_and(|spec| may_leave(spec, source)))
+        .filter(|source| {
+            !spec.is_some_and(|spec| may_leave(&slot.service, slot.number, spec, source))
+        })
         .collect())
 }
 

@@ -56,7 +56,8 @@ pub fn stay(service: &Service, task: &Task, view: &View, now: Moment) -> Option<
     }
     let data = DataSlot::of_task(view, task);
     let has_data = data.is_some_and(|slot| slot.has_files_as_data());
-    let mut limit = if has_data {
+    // A scheduled run has to fail, so that somebody hears of it. The next run waits for the data.
+    let mut limit = if has_data && !is_scheduled(task, view) {
         wait_for_data(service)
     } else {
         lost_after(view, service, is_scheduled(task, view))

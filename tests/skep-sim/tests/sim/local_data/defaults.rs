@@ -1,6 +1,6 @@
 //! What protects the data of a service without labels.
 
-use skep_manager::local_data::empty_source_refusal;
+use skep_manager::local_data::refuse_empty_source;
 use skep_objects::swarmkit::UpdateConfig;
 use skep_objects::swarmkit::update_config::UpdateOrder;
 
@@ -45,6 +45,24 @@ fn after_a_restore_a_task_waits_for_a_node_that_may_have_newer_data() {
 }
 
 #[test]
+fn a_restore_that_the_task_has_outlasted_delays_no_later_start() {
+    with_local_volumes(&WORKERS, |swarm| {
+        let node = deploy(swarm, &spec("db", 1, &["data"], &[]));
+        let backup = swarm.view();
+        swarm.return_to(&backup, false);
+        // The leader confirms claims every ten minutes.
+        (0..2).for_each(|_| swarm.run_for(350));
+        let other = WORKERS.into_iter().find(|other| *other != node).unwrap();
+        swarm.power_off(other);
+        swarm.power_off(node);
+        swarm.run_for(SETTLE_SECONDS);
+        swarm.power_on(node);
+        swarm.run_for(SETTLE_SECONDS);
+        assert_runs_with_its_data(swarm, "db.1");
+    });
+}
+
+#[test]
 fn start_first_gives_data_a_second_writer_only_with_the_label() {
     let overlap = [("skep.data.overlap", "true")];
     for (mount, labels, overlaps) in [
@@ -84,8 +102,8 @@ fn data_is_replaced_only_by_a_source_with_files_or_with_the_label() {
             (&["data", "/srv/other-logs"], &[], false),
             (&[], &[], false),
         ] {
-            let refusal = empty_source_refusal(&swarm.view(), &spec("db", 1, mounts, labels));
-            assert_eq!(refusal.unwrap().is_some(), is_refused, "{mounts:?}");
+            let refusal = refuse_empty_source(&swarm.view(), &spec("db", 1, mounts, labels));
+            assert_eq!(refusal.is_err(), is_refused, "{mounts:?}");
         }
     });
 }

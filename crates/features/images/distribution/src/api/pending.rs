@@ -7,6 +7,7 @@ use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use skep_api::{Daemon, Program};
 use skep_async_trait::async_trait;
+use skep_manager::local_data::refuse_empty_source;
 use skep_manager::support::{PendingLookup, with_features};
 use skep_manager::{Diagnostics, LeaderService, ReadHooks, Term, WriteHooks};
 use skep_objects::swarmkit::{GetServiceRequest, Service, ServiceSpec};
@@ -105,6 +106,8 @@ async fn look_up(
         // The last warning says why.
         return Err(warnings.last().cloned().unwrap_or_default());
     }
+    let view = daemon.swarm.view().map_err(|error| error.to_string())?;
+    refuse_empty_source(&view, &spec)?;
     for warning in warnings {
         tracing::info!(
             service.name = shown.name(),

@@ -2,8 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
+use skep_objects::DATA_LEAVE_LABEL;
 use skep_objects::api::container::Mount;
 use skep_objects::api::service::{Service, ServiceSpec};
+use skep_objects::labels::data::parse_sources;
 
 use super::copy::copied_mounts;
 use super::draft::Draft;
@@ -33,7 +35,11 @@ pub(super) fn refuse_moved(draft: &Draft) -> Result<(), CliError> {
             let was_directory = is_of_project && !before.read_only;
             let place = place_of(mount);
             let is_data = draft.paths.contains(&mount.source) && !draft.text_files.contains(&place);
-            if was_directory && is_data && place_of(before) != place {
+            let listed = spec.label(DATA_LEAVE_LABEL).map(parse_sources);
+            let may_leave =
+                listed.is_some_and(|all| all.is_ok_and(|all| all.contains(&before.source)));
+            if was_directory && is_data && place_of(before) != place && !may_leave {
+                let source = &before.source;
                 let [before, after] =
                     [(&was_copied, before), (&copied, mount)].map(|(all, mount)| {
                         let copy = all.get(&mount.target);
@@ -44,7 +50,7 @@ pub(super) fn refuse_moved(draft: &Draft) -> Result<(), CliError> {
                     });
                 return Err(CliError::new(format!(
                     "service {0} has its data in {before}, and would now mount {after}. Mount {before} again. \
-                     If you have moved the data, first run: skep service rm {0}",
+                     If you have moved the data, set the label {DATA_LEAVE_LABEL}={source}",
                     spec.name
                 )));
             }
