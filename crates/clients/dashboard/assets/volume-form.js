@@ -4,7 +4,7 @@
  */
 
 import { effects } from "./actions.js";
-import { get, post, remove } from "./api.js";
+import { get, post } from "./api.js";
 import { cachedGet, invalidate } from "./cache.js";
 import { openDialog } from "./dialog.js";
 import { h } from "./dom.js";
@@ -115,11 +115,7 @@ export function openNewVolume(engine) {
         DriverOpts: Object.fromEntries(options()),
         Labels: Object.fromEntries(labels()),
       });
-      // Its labels cannot be corrected later. With other labels, it is not the one that this request has created.
-      const isOwn = labels().every(([label, value]) => made.Labels?.[label] === value);
-      if (made.Warnings && isOwn) await remove(`${volumes}/${encodeURIComponent(made.Name)}`);
       invalidate("/volumes");
-      if (made.Warnings) throw new Error(made.Warnings.join("; "));
       return `${made.Name} created.`;
     },
   });

@@ -22,10 +22,11 @@ const MAX_NAME_CHARS: usize = 64;
 /// containers and volumes.
 #[must_use]
 pub fn of_spec(kind: Kind, spec: &Value) -> Vec<String> {
-    listed(in_spec(kind, spec))
+    let certificate = missing_certificate(spec).filter(|_| kind == Kind::Secret);
+    listed(in_spec(kind, spec).chain(certificate))
 }
 
-/// The same without the mistakes that the object has already, which must not block other updates.
+/// The mistakes in names and values that the object does not have yet. Earlier ones must not block other updates.
 #[must_use]
 pub fn added(kind: Kind, spec: &Value, current: &Value) -> Vec<String> {
     let known = BTreeSet::from_iter(in_spec(kind, current));
@@ -59,13 +60,12 @@ fn in_spec(kind: Kind, spec: &Value) -> impl Iterator<Item = String> {
     let volumes = mounts.map(|mount| (Kind::Volume, &mount["VolumeOptions"]));
     let objects = [(kind, spec), (Kind::ServiceContainer, container)];
     let objects = objects.into_iter().chain(volumes);
-    let of_labels = objects.flat_map(|(kind, object)| {
+    objects.flat_map(|(kind, object)| {
         let labels = object["Labels"].as_object().into_iter().flatten();
         labels.filter_map(move |(name, value)| {
             mistake(kind, name, value.as_str().unwrap_or_default())
         })
-    });
-    of_labels.chain(missing_certificate(spec).filter(|_| kind == Kind::Secret))
+    })
 }
 
 fn listed(mut all: impl Iterator<Item = String>) -> Vec<String> {

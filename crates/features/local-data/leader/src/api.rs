@@ -46,7 +46,10 @@ impl Feature for LocalDataFeature {
     }
 
     async fn admit_service(&self, call: &Call, change: &mut ServiceChange) -> Result<()> {
-        let view = call.api.swarm.view()?;
+        // This step only warns.
+        let Ok(view) = call.api.swarm.view() else {
+            return Ok(());
+        };
         let service = Service {
             spec: Some(change.spec.clone()),
             ..Service::default()

@@ -69,10 +69,17 @@ pub async fn admit(
         feature.admit_service(&call, &mut change).await?;
     }
     // Last, because the volumes of a new image change the mounts.
-    if kind != ChangeKind::Rollback {
+    if kind != ChangeKind::Rollback && changes_mounts(&change) {
         refuse_empty_source(&api.swarm.view()?, &change.spec).map_err(ApiError::invalid)?;
     }
     Ok(change)
+}
+
+fn changes_mounts(change: &ServiceChange) -> bool {
+    let current = change.current.as_ref();
+    let old = current.and_then(|service| service.spec.as_ref()?.container_spec());
+    let both = old.zip(change.spec.container_spec());
+    both.is_some_and(|(old, new)| old.mounts != new.mounts)
 }
 
 /// A warning for a setting that dockerd also accepts and ignores.
