@@ -152,6 +152,7 @@ def services(secret, config):
     eventually("the update completes", lambda: update_state(service) == "completed")
     service.reload()
     assert service.force_update()
+    eventually("the restart completes", lambda: update_state(service) == "completed")
     running(service, 1)
     logs = b"".join(service.logs(stdout=True, stderr=True, tail=10))
     assert isinstance(logs, bytes)

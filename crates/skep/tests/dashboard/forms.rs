@@ -163,15 +163,15 @@ pub fn a_new_volume_has_replicas_and_backups(browser: &Browser, site: &Site) {
     browser.click("Equivalent command");
     browser.see("--driver skep --opt copies=2 --opt size=32m");
     browser.click("Create");
+    browser.see("invalid value of label skep.backup.keep");
+    set(browser, "[name='skep.backup.keep']", "7d");
+    browser.click("Create");
     // The data roots of this test are in memory.
     browser.see("copies=2 needs 2 nodes that can store the volume");
     set(browser, "[name=copies]", "none");
     browser.click("Create");
     browser.see("the driver skep needs a local disk");
     set(browser, "[name=size]", "");
-    browser.click("Create");
-    browser.see("invalid value of label skep.backup.keep");
-    set(browser, "[name='skep.backup.keep']", "7d");
     browser.click("Create");
     browser.see("orders created.");
     let volume = manager.api("GET", "/volumes/orders", None).unwrap().json();

@@ -118,7 +118,10 @@ fn data_outlasts_an_update_that_cannot_run_a_prune_and_a_drain_without_a_target(
     docker(manager, "node update --availability active host5");
     await_starts(&cluster.hosts[HOST5], "db", 3);
 
-    let renamed = manager.docker(&words("service update -d --mount-add src=new,dst=/d db"));
+    let refused = manager.docker(&words("service update -d --mount-add src=new,dst=/d db"));
+    assert!(refused.refused().contains("skep.data.leave=data"));
+    let elsewhere = "service update -d --mount-rm /d --mount-add src=new,dst=/e db";
+    let renamed = manager.docker(&words(elsewhere));
     assert!(
         renamed
             .stderr

@@ -212,7 +212,8 @@ fn a_task_that_outlives_a_failed_update_gets_its_files_back() {
     let write = |command: &str| {
         checkout.write_services(&format!(
             "  web: {{<<: *box, command: '{command}', volumes: ['./www:/www'], \
-             deploy: {{update_config: {{order: start-first, failure_action: rollback, monitor: 5s}}}}}}"
+             deploy: {{labels: [skep.data.overlap=true], \
+             update_config: {{order: start-first, failure_action: rollback, monitor: 5s}}}}}}"
         ));
     };
     write("sleep 10000");

@@ -78,7 +78,7 @@ fn stack_keys_apply(manager: &Host, node: &Host, dir: &Path) {
         (
             "x-http-max-body: 10",
             "labels: {skep.http.auth: a}",
-            "not on its containers",
+            "has no effect on a service's containers",
         ),
         ("/24", "/99", "invalid address"),
         ("body: 10", "body: ''", "is empty"),

@@ -69,7 +69,7 @@ fn dockers_own_stacks_have_the_extras_by_labels() {
         .docker("service update --container-label-add skep.pid=mine d_web")
         .refused();
     assert!(
-        refused.contains("invalid value \"mine\" of label skep.pid: must be host"),
+        refused.contains("invalid value of label skep.pid: must be host"),
         "{refused}"
     );
     forbidden(site);

@@ -210,6 +210,7 @@ fn a_registry_wins_however_slow_and_its_outage_stops_no_task() {
         run(Host::docker, second, &format!("push -q {name}"));
     };
     push(1);
+    run(Host::skep, first, "swarm update --keep-digests false");
     run(
         Host::docker,
         first,

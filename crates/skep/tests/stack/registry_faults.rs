@@ -46,6 +46,7 @@ fn a_request_returns_while_its_registry_hangs_and_is_applied_by_the_next_leader(
     let name = format!("{}/app:1", registry.name);
     let client = &cluster.hosts[0];
     push(client, &name, 1);
+    run(Host::skep, client, "swarm update --keep-digests false");
     for service in ["app", "mistyped"] {
         let flags = "--constraint node.role==worker";
         run(

@@ -78,7 +78,8 @@ pub fn misspelt_labels_are_refused(host: &Host) {
         ])
         .refused();
     assert!(
-        refusal.contains("failed to create service s_a") && refusal.contains("without a scheme"),
+        refusal.contains("service s_a: invalid value of label skep.http")
+            && refusal.contains("without a scheme"),
         "{refusal}"
     );
 }

@@ -56,12 +56,28 @@ fn await_new_program(manager: &Host, node: &str) {
     await_text(manager, &labels, "skep.data-format:2");
 }
 
+fn the_dry_run_lists_changes_and_stops_for_labels(host: &Host) {
+    let flags = "--replicas 0 --no-resolve-image --mount src=data,dst=/d --label skep.htpp=a.test";
+    sh(
+        host,
+        &format!("skep service create -d --name db {flags} box:1"),
+    )
+    .ok();
+    let dry_run = "skep swarm upgrade --dry-run next";
+    let refusal = sh(host, dry_run).refused();
+    assert_has(&refusal, "db: unknown label \"skep.htpp\"");
+    let listed = sh(host, &format!("{dry_run} --accept-labels")).ok();
+    assert_has(&listed, "Service db waits for data while its node is down");
+    sh(host, "skep service rm db").ok();
+}
+
 #[test]
 fn a_single_node_that_is_rolled_back_reads_what_the_new_program_has_stored() {
     // Not the standard cluster: a single manager is all managers as soon as its new daemon runs.
     let mut cluster = Cluster::managers(1).started_by(start).start(OLD).unwrap();
     deploy_first_release(&cluster);
     let host = &cluster.hosts[0];
+    the_dry_run_lists_changes_and_stops_for_labels(host);
     let upgrade = "skep swarm upgrade --monitor 10m --timeout 11m next";
     sh(host, &format!("({upgrade} || true) >upgrade.log 2>&1 &")).ok();
     await_new_program(host, "host1");
