@@ -25,6 +25,12 @@ silent "a firewall blocks" skep swarm doctor
 skep service create --quiet --name mesh -p 8081:80 web
 eventually page_from client 198.51.100.1:8081 "[fd51::1]:8081"
 
-### what ufw denies to containers' ports is said in DOCKER-USER
+### a rule that names a published port decides about it
+ufw deny 8080:8081/tcp
+eventually no_page_from client 198.51.100.1:8080 198.51.100.1:8081 "[fd51::1]:8081"
+ufw insert 1 allow from 198.51.100.9
+eventually page_from client 198.51.100.1:8080 198.51.100.1:8081
+
+### DOCKER-USER applies too
 iptables -I DOCKER-USER -s 198.51.100.9 -j DROP
 no_page_from client 198.51.100.1:8080 198.51.100.1:8081

@@ -22,6 +22,8 @@ pub struct NetConfig {
     /// Whether firewall rules are written in the host's namespace, for IPv4 and for IPv6. Without them
     /// published ports are relayed, and containers reach what the rules of other programs allow.
     pub rules: [bool; 2],
+    /// The directory in which ufw has its files.
+    pub etc: PathBuf,
     /// The file with the tunnel's plan. It has to survive a reboot, or the node would forget that its swarm is encrypted.
     pub tunnel_plan: PathBuf,
     pub tunnel_launcher: TunnelLauncher,
@@ -52,6 +54,7 @@ impl NetConfig {
             ip_forward: true,
             forward_drop: true,
             rules: [true; 2],
+            etc: PathBuf::from("/etc"),
         }
     }
 }

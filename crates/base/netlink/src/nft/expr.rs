@@ -94,6 +94,8 @@ pub(super) enum Expr {
         equal: bool,
         value: Vec<u8>,
     },
+    /// Whether register 1 has one of these ports.
+    PortRange(std::ops::RangeInclusive<u16>),
     Bitwise {
         mask: Vec<u8>,
     },
@@ -179,6 +181,7 @@ impl Expr {
             | Expr::SetCtZone { .. } => "ct",
             Expr::Payload { .. } | Expr::SetPayload { .. } => "payload",
             Expr::Cmp { .. } => "cmp",
+            Expr::PortRange(_) => "range",
             Expr::Bitwise { .. } | Expr::Or { .. } => "bitwise",
             Expr::Lookup { .. } => "lookup",
             Expr::NumGen { .. } => "numgen",
@@ -230,6 +233,11 @@ impl Expr {
             Expr::Cmp { equal, value } => {
                 numbers(m, &[(1, REG1), (2, u32::from(!equal))]);
                 m.nest(3, |m| put_data(m, value));
+            }
+            Expr::PortRange(ports) => {
+                numbers(m, &[(1, REG1), (2, 0)]);
+                m.nest(3, |m| put_data(m, &ports.start().to_be_bytes()));
+                m.nest(4, |m| put_data(m, &ports.end().to_be_bytes()));
             }
             Expr::Bitwise { mask } => put_bitwise(m, mask, &vec![0; mask.len()]),
             Expr::Or { bits } => put_bitwise(m, &(!bits).to_ne_bytes(), &bits.to_ne_bytes()),

@@ -14,6 +14,7 @@
 //!   chain output       the same for the host itself
 //!   chain postrouting  masquerade
 //!   chain forward      isolation; from-BRIDGE and to-BRIDGE
+//!   chain ufw-ports    the published ports that [`ufw`] decides about, in ufw-rules
 //! }
 //! ```
 //! Every change replaces all chains in one transaction. Maps are changed by element, so published ports
@@ -36,6 +37,7 @@ mod lost_rules;
 mod passage;
 mod rules;
 mod table_rules;
+mod ufw;
 
 pub(crate) use firewalld::{ContainerZone, NAME as FIREWALLD};
 pub(crate) use foreign::dropping_chains;
@@ -45,3 +47,4 @@ pub(crate) use iptables::{ForwardChainSpec, complement, remove_rules};
 pub(crate) use legacy::LegacyTables;
 pub(crate) use lost_rules::LostRules;
 pub(crate) use rules::{HostRules, LINKED, OPEN, PUBLISH, PUBLISH_ANY, TRUSTED};
+pub(crate) use ufw::Ufw;

@@ -7,6 +7,7 @@ use skep_netlink::nft::{Chain, Family, NftSocket, Table, Transaction};
 
 use super::forwarding::ForwardingChange;
 use super::table_rules::TableRules;
+use super::ufw::Ufw;
 use crate::bridge::BridgeSpec;
 
 /// Map of ports published on one address.
@@ -35,6 +36,7 @@ pub(crate) struct HostRules {
     forwarding: [BTreeSet<ForwardingChange>; 2],
     /// The host's interface to the ingress network, and the node's IPv4 address there.
     pub ingress: Option<(String, std::net::IpAddr)>,
+    pub ufw: Ufw,
 }
 
 impl HostRules {
@@ -53,6 +55,7 @@ impl HostRules {
             on,
             forwarding: [BTreeSet::new(), BTreeSet::new()],
             ingress: None,
+            ufw: Ufw::default(),
         };
         for i in [0, 1] {
             let found = nft.chains(&rules.tables[i])?;
@@ -166,7 +169,7 @@ impl HostRules {
             }
             let rules = TableRules::new(&self.tables[i], v4, bridges);
             let rules = rules.with_ingress(self.ingress.as_ref());
-            rules.write(&mut tx, &self.bridge_chains[i]);
+            rules.write(&mut tx, &self.bridge_chains[i], &self.ufw);
             written[i] = rules.bridge_chains();
         }
         nft.commit(tx)?;

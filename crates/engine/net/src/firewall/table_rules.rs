@@ -7,6 +7,7 @@ use skep_netlink::Cidr;
 use skep_netlink::nft::{Chain, Element, Field, Hook, Rule, Set, Table, Transaction, Value};
 
 use super::rules::{LINKED, OPEN, PUBLISH, PUBLISH_ANY, TRUSTED};
+use super::ufw::{self, Ufw};
 use crate::bridge::{BridgeSpec, GatewayMode};
 
 /// Numbers of protocols.
@@ -33,7 +34,6 @@ impl<'a> TableRules<'a> {
 
     /// Containers that use a published port of this node get its ingress address, which the interface does not have.
     pub fn with_ingress(self, ingress: Option<&'a (String, IpAddr)>) -> Self {
-        let ingress = ingress.filter(|_| self.v4);
         Self { ingress, ..self }
     }
 
@@ -48,11 +48,12 @@ impl<'a> TableRules<'a> {
             .collect()
     }
 
-    pub fn write(&self, tx: &mut Transaction, old_chains: &BTreeSet<String>) {
+    pub fn write(&self, tx: &mut Transaction, old_chains: &BTreeSet<String>, ufw: &Ufw) {
         let t = self.table;
         self.add_maps(tx);
         self.add_translation(tx);
-        self.add_isolation(tx);
+        ufw.write(tx, t, self.v4);
+        self.add_isolation(tx, ufw);
         for stale in old_chains.difference(&self.bridge_chains()) {
             tx.delete_chain(t, stale);
         }
@@ -139,7 +140,7 @@ impl<'a> TableRules<'a> {
                 rules.push(hairpin.ct_dnat().masquerade());
                 let routed = spec.gateway_mode(self.v4) == GatewayMode::Routed;
                 if spec.masquerade && !spec.internal && !routed {
-                    if let Some((interface, own)) = self.ingress {
+                    if let Some((interface, own)) = self.ingress.filter(|_| self.v4) {
                         let to_mesh = self.rule().saddr(true, net).oifname(true, interface);
                         rules.push(to_mesh.snat_to(*own));
                     }
@@ -155,7 +156,7 @@ impl<'a> TableRules<'a> {
     }
 
     /// What may pass between bridges and the outside. An accept here only ends this table's part.
-    fn add_isolation(&self, tx: &mut Transaction) {
+    fn add_isolation(&self, tx: &mut Transaction, ufw: &Ufw) {
         let t = self.table;
         for spec in self.bridges {
             let bridge = spec.bridge.as_str();
@@ -166,10 +167,16 @@ impl<'a> TableRules<'a> {
             tx.add_elements(t, "from", &[Element::jump(key.clone(), &from)]);
             tx.add_elements(t, "to", &[Element::jump(key, &to)]);
         }
-        let rules = [
+        let bridges = self.bridges.iter().map(|spec| &spec.bridge);
+        let own = bridges.chain(self.ingress.map(|(interface, _)| interface));
+        let by_ufw = own.filter(|_| ufw.names_a_port()).map(|interface| {
+            let published = self.rule().ct_dnat().oifname(true, interface);
+            published.jump(ufw::PORTS_CHAIN)
+        });
+        let rules = by_ufw.chain([
             self.rule().iifname_vmap("from"),
             self.rule().oifname_vmap("to"),
-        ];
+        ]);
         tx.set_chain(t, &Chain::base("forward", Hook::FORWARD), rules);
     }
 

@@ -22,6 +22,8 @@ use crate::warning::Warning;
 
 #[derive(Debug)]
 pub(crate) struct LocalNetworks {
+    /// The directory in which ufw has its files.
+    etc: std::path::PathBuf,
     pub bridges: BTreeMap<String, Bridge>,
     pub macvlans: Macvlans,
     /// The host's interface on the ingress network: its packets pass firewalls like those of bridges.
@@ -51,6 +53,7 @@ impl LocalNetworks {
             bridges: BTreeMap::new(),
             macvlans: Macvlans::default(),
             ingress_interface: None,
+            etc: config.etc.clone(),
             warnings: BTreeSet::new(),
             rules: rules.map_err(NetError::netlink("read nf_tables"))?,
             ports: Ports::new(ephemeral_range(), host.has_ipv6, config.rules),

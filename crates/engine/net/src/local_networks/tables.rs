@@ -10,7 +10,8 @@ use super::ports::delete_udp_flows;
 use crate::bridge::BridgeSpec;
 use crate::error::NetError;
 use crate::firewall::{
-    ForwardChainSpec, ForwardingChange, LegacyTables, complement, dropping_chains, remove_rules,
+    ForwardChainSpec, ForwardingChange, LegacyTables, Ufw, complement, dropping_chains,
+    remove_rules,
 };
 use crate::host_namespace::HostNamespace;
 use crate::publish::{PublishedPort, change_open_ports, change_published};
@@ -19,12 +20,35 @@ use crate::warning::Warning;
 impl LocalNetworks {
     /// Writes the host's rules for all bridges, and lets their packets pass other programs' firewalls.
     pub fn write_rules(&mut self, host: &mut HostNamespace) -> Result<(), NetError> {
+        self.read_ufw();
         let specs: Vec<&BridgeSpec> = self.bridges.values().map(|b| &b.spec).collect();
         match self.rules.write(&mut host.nft, &specs) {
             Err(error) if error.missing() => self.rewrite_tables(host)?,
             other => other.map_err(NetError::netlink("write firewall rules"))?,
         }
         self.pass_other_firewalls(host, true)
+    }
+
+    /// Follows what other programs have changed in the host's firewall.
+    pub fn follow_other_firewalls(&mut self, host: &mut HostNamespace) -> Result<(), NetError> {
+        let written = self.rules.ufw.clone();
+        self.read_ufw();
+        match self.rules.ufw != written && !self.rules.written().is_empty() {
+            // After a failure the next check tries again.
+            true => self
+                .write_rules(host)
+                .inspect_err(|_| self.rules.ufw = written),
+            false => self.pass_other_firewalls(host, true),
+        }
+    }
+
+    fn read_ufw(&mut self) {
+        match Ufw::read(&self.etc) {
+            Ok(ufw) => self.rules.ufw = ufw,
+            Err(error) => {
+                tracing::error!(%error, "ufw's rules cannot be read: their changes do not apply to published ports");
+            }
+        }
     }
 
     /// Commits a change of the host's tables that is already applied to `self`. If another program removed the
@@ -43,6 +67,7 @@ impl LocalNetworks {
 
     /// Writes the host's tables whole, with the published ports.
     pub fn rewrite_tables(&mut self, host: &mut HostNamespace) -> Result<(), NetError> {
+        self.read_ufw();
         let specs: Vec<&BridgeSpec> = self.bridges.values().map(|b| &b.spec).collect();
         let published: Vec<PublishedPort> = self.ports.published().cloned().collect();
         let (ports, open_ports) = (&self.ports, &self.open_ports);

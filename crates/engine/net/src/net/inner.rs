@@ -282,7 +282,7 @@ impl Inner {
     pub fn check_firewall(&self) {
         // firewalld answers when its rules are complete. Before that they drop everything.
         self.restore_zone();
-        let passed = self.change(|state| state.local.pass_other_firewalls(&mut state.host, true));
+        let passed = self.change(|state| state.local.follow_other_firewalls(&mut state.host));
         if let Err(error) = passed {
             tracing::error!(%error, "the host's firewall may block containers' packets: it could not be adapted");
         }

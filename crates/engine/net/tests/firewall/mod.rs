@@ -2,6 +2,7 @@
 //! none for afterwards, on a host that is a namespace.
 
 mod forwarding;
+mod ufw;
 
 use std::path::Path;
 

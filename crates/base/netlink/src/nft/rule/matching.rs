@@ -20,6 +20,12 @@ impl Rule {
         self.meta(IIFNAME, equal, Value::ifname(name).bytes().to_vec())
     }
 
+    /// `iifname "PREFIX*"`.
+    #[must_use]
+    pub fn iifname_prefix(self, prefix: &str) -> Rule {
+        self.meta(IIFNAME, true, prefix.as_bytes().to_vec())
+    }
+
     /// `oifname NAME` or `oifname != NAME`.
     #[must_use]
     pub fn oifname(self, equal: bool, name: &str) -> Rule {

@@ -9,6 +9,7 @@ mod bridge;
 mod ipsec;
 mod marks;
 mod matching;
+mod original;
 mod translate;
 
 pub use address_sets::End;
