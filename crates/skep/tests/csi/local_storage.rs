@@ -1,4 +1,4 @@
-//! Drivers whose storage is each node's own, and drivers that expand offline or on the node only.
+//! Drivers whose storage is each node's own, that expand offline or on the node only, or that cannot detach.
 
 use skep_testkit::csi::{DRIVER, Storage, Traits};
 use skep_testkit::{Site, eventually};
@@ -222,4 +222,33 @@ fn a_local_snapshot_is_restored_on_its_node_also_without_its_volume() {
         "--label skep.volume.from-snapshot=restored@tuesday late",
     );
     await_text(&site, "late", "node host5 is down");
+}
+
+#[test]
+fn a_volume_that_its_driver_cannot_detach_waits_until_its_dead_node_is_removed() {
+    let traits = Traits {
+        never_attaches: true,
+        ..Traits::default()
+    };
+    let (mut site, storage) = with_a_volume(traits, "--scope single --sharing none");
+    let first = running_on(&site.cluster.hosts[0], "db").unwrap();
+    let at = super::index_of(&site, &first);
+    site.cluster.hosts[at].lose_power();
+    storage.forget_mounts(&first);
+    let manager = &site.cluster.hosts[0];
+    skep_testkit::within(
+        std::time::Duration::from_secs(180),
+        "the volume names the way out",
+        || {
+            let shown = inspect(manager, "data").to_string();
+            shown.contains("may still write").then_some(()).ok_or(shown)
+        },
+    )
+    .unwrap();
+    assert!(running_on(manager, "db").is_err());
+    docker(manager, &format!("node rm --force {first}"));
+    assert_ne!(
+        eventually("the task runs", || running_on(manager, "db")),
+        first
+    );
 }

@@ -120,10 +120,15 @@ impl NodeDriver {
         _: csi::ControllerGetCapabilitiesRequest,
     ) -> Result<csi::ControllerGetCapabilitiesResponse, Status> {
         use csi::ControllerRpc as Rpc;
+        let traits = self.shared.state.lock().traits;
         let all = [
             Rpc::CreateDeleteVolume,
-            Rpc::PublishUnpublishVolume,
-            match self.shared.state.lock().traits.expands_on_node_only {
+            if traits.never_attaches {
+                Rpc::Unknown
+            } else {
+                Rpc::PublishUnpublishVolume
+            },
+            match traits.expands_on_node_only {
                 true => Rpc::Unknown,
                 false => Rpc::ExpandVolume,
             },

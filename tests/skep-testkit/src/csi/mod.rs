@@ -57,6 +57,8 @@ pub struct Traits {
     pub expands_offline: bool,
     pub expands_on_node_only: bool,
     pub fails_to_expand_on_node: bool,
+    /// Like a driver for NFS, it has no calls to attach and detach.
+    pub never_attaches: bool,
 }
 
 /// A volume, and its state on each node.

@@ -62,7 +62,7 @@ impl NodeDriver {
             "NodeStageVolume",
             &request.volume_id,
             |call, state, volume| {
-                let has_it = volume.attached.contains(&self.node);
+                let has_it = state.traits.never_attaches || volume.attached.contains(&self.node);
                 state.expect(has_it, call, "it is not attached to this node");
                 state.expect(!state.has_no_staging, call, "this driver stages nothing");
                 let has_context = request.publish_context.contains_key("device");

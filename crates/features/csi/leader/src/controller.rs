@@ -9,6 +9,7 @@ use skep_csi::messages as csi;
 use skep_csi::{Call, CsiError, Driver, DriverParts, capability};
 use skep_manager::support::Engines;
 use skep_manager::volumes::calls::{Answer, VolumeCall, was_never_asked_for};
+use skep_manager::volumes::publishing::is_detaching;
 use skep_objects::swarmkit::Volume;
 use skep_store::View;
 use tonic::Code;
@@ -153,6 +154,16 @@ impl Controllers for NodeControllers {
     }
 }
 
+/// Whether a member of the swarm has not unmounted a volume that only one node may write to.
+fn may_still_write(view: &View, volume: &Volume, node: &str) -> bool {
+    let access = requests::spec(volume).access_mode.unwrap_or_default();
+    let mut entries = volume.publish_status.iter();
+    capability::is_for_one_node(&access)
+        && !capability::is_read_only(&access)
+        && view.node(node).is_some()
+        && entries.any(|entry| entry.node_id == node && is_detaching(entry))
+}
+
 impl Controller {
     pub(super) fn can(&self, rpc: csi::ControllerRpc) -> bool {
         self.can.has(rpc)
@@ -268,6 +279,17 @@ impl Controller {
     }
 
     async fn detach(&self, view: &View, volume: &Volume, node: &str) -> Result<Answer, CallError> {
+        if !self.can(csi::ControllerRpc::PublishUnpublishVolume)
+            && may_still_write(view, volume, node)
+        {
+            return Err(CallError {
+                text: format!(
+                    "node {node} is down but may still write, and the driver cannot cut it off from the volume. \
+                     If the host is off, run: docker node rm --force {node}"
+                ),
+                is_final: false,
+            });
+        }
         // A driver that was never asked to attach the volume has no name for the node, and nothing to detach.
         let node_name = requests::attached_name(view, volume, node);
         if let Some(node_id) = node_name

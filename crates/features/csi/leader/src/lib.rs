@@ -131,6 +131,8 @@ fn observe(event: &Event, marked: &mut BTreeSet<String>, retries: &mut Retries) 
         } if old.description != new.description || old.status != new.status => {
             marked.extend(retries.take_all())
         }
+        // A detachment may have waited for this.
+        Event::Removed(Object::Node(_)) => marked.extend(retries.take_all()),
         // A corrected size is tried at once.
         Event::Updated {
             old: Object::Volume(old),
