@@ -53,7 +53,7 @@ impl Client {
         headers: Vec<(String, String)>,
     ) -> Self {
         Self {
-            endpoint,
+            endpoint: endpoint.map(|it| it.for_headers(&headers)),
             pinned: version,
             headers,
             agreed: Mutex::default(),

@@ -1,6 +1,7 @@
 //! Parses a daemon's address and connects to it.
 
 use std::fmt;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -10,6 +11,7 @@ use rustix::net::sockopt;
 use tokio::io::{AsyncRead, AsyncWrite, DuplexStream};
 use tokio::net::{TcpStream, UnixStream};
 
+use crate::api_key::SwarmRoot;
 use crate::connection_error::NoConnection;
 use crate::error::CliError;
 use crate::servers::Servers;
@@ -124,6 +126,22 @@ impl Endpoint {
             _ => {}
         }
         Ok(self)
+    }
+
+    /// With an API key that names its swarm, a connection to another host has TLS and is verified.
+    pub(super) fn for_headers(mut self, headers: &[(String, String)]) -> Self {
+        if let (Self::Tcp { address, tls, .. }, Some(root)) =
+            (&mut self, SwarmRoot::in_headers(headers))
+        {
+            let is_loopback = address.starts_with("localhost:")
+                || address
+                    .parse()
+                    .is_ok_and(|it: SocketAddr| it.ip().is_loopback());
+            if tls.is_some() || !is_loopback {
+                tls.get_or_insert_default().swarm = Some(root);
+            }
+        }
+        self
     }
 
     /// The value of the `Host` header.

@@ -1,6 +1,7 @@
 //! A client of the Engine API: plain requests, streams and hijacked connections, over unix sockets, TCP with or without
 //! TLS, and ssh.
 
+pub mod api_key;
 mod body;
 mod client;
 mod connect;

@@ -8,18 +8,21 @@ use rustls_pki_types::pem::PemObject as _;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use tokio::net::TcpStream;
 
+use crate::api_key::SwarmRoot;
 use crate::connection_error::{NoConnection, cause};
 use crate::error::{CliError, io_text};
 
 /// Files of a TLS client.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct TlsFiles {
-    /// The CAs that may have signed the server's certificate; without it, the server is not checked.
+    /// The CAs that may have signed the server's certificate; without it or `swarm`, the server is not checked.
     pub ca: Option<PathBuf>,
     /// The client's certificate, where the file exists.
     pub cert: PathBuf,
     /// The client's key.
     pub key: PathBuf,
+    /// Without `ca`, the server must be a manager of this swarm.
+    pub swarm: Option<SwarmRoot>,
 }
 
 /// Checks that a file is readable, with Docker's error message.
@@ -91,7 +94,10 @@ impl TlsFiles {
             }
             None => builder
                 .dangerous()
-                .with_custom_certificate_verifier(Arc::new(NoVerification(provider))),
+                .with_custom_certificate_verifier(Arc::new(WithoutCaFile(
+                    provider,
+                    self.swarm.clone(),
+                ))),
         };
         if !self.cert.exists() || !self.key.exists() {
             return Ok(builder.with_no_client_auth());
@@ -127,19 +133,31 @@ fn bad(what: &str, error: &dyn fmt::Display) -> CliError {
     CliError::new(format!("{what}: {error}"))
 }
 
-/// Accepts any server certificate, for `--tls` without `--tlsverify`.
+/// For `--tls` without `--tlsverify`: accepts any server, or only the managers of the swarm that an API key names.
 #[derive(Debug)]
-struct NoVerification(Arc<rustls::crypto::CryptoProvider>);
+struct WithoutCaFile(Arc<rustls::crypto::CryptoProvider>, Option<SwarmRoot>);
 
-impl rustls::client::danger::ServerCertVerifier for NoVerification {
+impl rustls::client::danger::ServerCertVerifier for WithoutCaFile {
     fn verify_server_cert(
         &self,
-        _: &CertificateDer<'_>,
-        _: &[CertificateDer<'_>],
+        server: &CertificateDer<'_>,
+        chain: &[CertificateDer<'_>],
         _: &ServerName<'_>,
         _: &[u8],
-        _: rustls_pki_types::UnixTime,
+        now: rustls_pki_types::UnixTime,
     ) -> Result<rustls::client::danger::ServerCertVerified, rustls::Error> {
+        if self
+            .1
+            .as_ref()
+            .is_some_and(|it| !it.has_certified(server, chain, now, self.0.clone()))
+        {
+            return Err(rustls::Error::General(
+                "the API key was not sent, because the server's certificate is not from the key's swarm. If the \
+                 dashboard has a certificate of its own, use --tlsverify --tlscacert FILE. After `swarm ca --rotate`, \
+                 create a new key"
+                    .to_owned(),
+            ));
+        }
         Ok(rustls::client::danger::ServerCertVerified::assertion())
     }
 

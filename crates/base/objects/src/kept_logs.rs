@@ -9,6 +9,9 @@ use crate::api::encode::{parse_time, unix_time};
 use crate::extras::parse_size;
 use crate::go_duration;
 
+/// With this query parameter, the logs of a service or task have its secrets masked.
+pub const MASK_PARAMETER: &str = "mask";
+
 const DAY_SECONDS: u64 = 24 * 3600;
 pub const DEFAULT_KEEP: Duration = Duration::from_secs(14 * DAY_SECONDS);
 

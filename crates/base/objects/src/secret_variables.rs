@@ -7,6 +7,8 @@ use crate::swarmkit::SecretReference;
 use crate::swarmkit::secret_reference::Target;
 
 pub const PREFIX: &str = "secret://";
+/// Stands for a value that the reader may not see.
+pub const MASK: &str = "***";
 
 /// The kernel allows 128 KiB for a variable with its name.
 const MAX_VALUE_BYTES: usize = 127 << 10;

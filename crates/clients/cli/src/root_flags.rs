@@ -137,6 +137,7 @@ fn tls_files(root: &Matches, config_dir: &Path) -> Result<Option<TlsFiles>, CliE
         ca: verify.then_some(ca),
         cert,
         key,
+        swarm: None,
     }))
 }
 

@@ -177,6 +177,7 @@ impl StoredContext {
             ca: (!unchecked).then(|| file("ca.pem")),
             cert: file("cert.pem"),
             key: file("key.pem"),
+            swarm: None,
         })
     }
 

@@ -134,9 +134,10 @@ function showKey(name, key) {
     content: () => [
       h("p", null, "Copy the key now. It will not be shown again."),
       copyable(key),
-      h("p", null, "To use it with the Docker CLI, add this to config.json:"),
+      h("p", null, "To use it with skep's command line, add this to config.json:"),
       copyable(headers),
-      copyable(`docker -H tcp://${location.host} --tls --tlscacert= stack deploy -c stack.yml NAME`),
+      copyable(`skep -H tcp://${location.hostname}:${location.port || 443} stack deploy -c stack.yml NAME`),
+      h("p", null, "With a domain, a certificate of your own or Docker's CLI, add --tlsverify --tlscacert FILE."),
     ],
   });
 }

@@ -9,7 +9,7 @@ use crate::users::{self, User};
 /// Prints only the key to standard output, for scripts.
 pub(crate) async fn create(context: &Context, matches: &Matches) -> Result<(), CliError> {
     let role = matches.text("role").parse().map_err(CliError::new)?;
-    let key = api_keys::create();
+    let key = api_keys::create(&context.client).await?;
     let user = User {
         name: matches.arg(0).trim().to_owned(),
         ended_sessions: users::EndedSessions::default(),

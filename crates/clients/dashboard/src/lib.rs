@@ -39,6 +39,7 @@ mod programs;
 mod registries;
 mod registry_auth;
 mod request_path;
+mod response_filters;
 mod responses;
 mod routes;
 mod same_site;
@@ -54,6 +55,7 @@ mod user_commands;
 pub mod users;
 mod users_page;
 mod viewer_query;
+mod viewer_secrets;
 
 pub use audit::{AUDIT_FILE, Audit};
 pub use client_address::TrustedProxies;

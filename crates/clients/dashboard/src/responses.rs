@@ -32,6 +32,12 @@ impl Refusal {
         let message = message.into();
         Self { status, message }
     }
+
+    pub(crate) fn of_engine(error: &CliError) -> Self {
+        let status = error.status.and_then(|it| StatusCode::from_u16(it).ok());
+        let status = status.unwrap_or(StatusCode::BAD_GATEWAY);
+        Self::new(status, explain::refusal(&error.message))
+    }
 }
 
 impl IntoResponse for Refusal {
@@ -46,11 +52,7 @@ pub(crate) fn refusal(status: StatusCode, message: &str) -> Response {
 
 /// The response for a failed engine request.
 pub(crate) fn failure(error: &CliError) -> Response {
-    let status = error
-        .status
-        .and_then(|status| StatusCode::from_u16(status).ok())
-        .unwrap_or(StatusCode::BAD_GATEWAY);
-    refusal(status, &explain::refusal(&error.message))
+    Refusal::of_engine(error).into_response()
 }
 
 /// Headers for the page's own files.

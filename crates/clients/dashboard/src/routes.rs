@@ -18,12 +18,13 @@ use crate::overview::overview;
 use crate::page_request::PageRequest;
 use crate::registries::{self, is_credentials, is_credentials_spec};
 use crate::request_path::{RequestPath, engine_path};
+use crate::response_filters::response_filters;
 use crate::responses::{Refusal, body, data};
 use crate::stack::{self, StackRequest};
 use crate::users::{is_own, is_own_spec};
 use crate::{
-    audit_events, audit_page, forward, info, registry_auth, responses, stream, terminal,
-    users_page, viewer_query,
+    audit_events, audit_page, forward, registry_auth, responses, stream, terminal, users_page,
+    viewer_query, viewer_secrets,
 };
 
 /// The subject of the audit event when such a change is denied, on any route.
@@ -159,7 +160,7 @@ impl PageRequest {
     }
 
     /// The route of a request and the target to send to the engine, if the user may use it.
-    fn allowed(
+    async fn allowed(
         &self,
         path: &RequestPath,
         request: &Parts,
@@ -188,6 +189,11 @@ impl PageRequest {
         }
         if self.identity.role == Role::Viewer {
             query = viewer_query::restrict(route.name, &query);
+            let client = &self.dashboard.0.client;
+            let logs = viewer_secrets::masked_logs(client, route.name, path, &query).await;
+            if let Some(target) = logs.map_err(|error| Refusal::of_engine(&error))? {
+                return Ok((route, target));
+            }
         }
         let target = match query.is_empty() {
             true => format!("/{path}"),
@@ -196,27 +202,13 @@ impl PageRequest {
         Ok((route, target))
     }
 
-    /// What must be removed from a response before the user gets it.
-    fn filter(&self, route: &EngineRoute) -> Option<fn(&mut Value)> {
-        match route.name {
-            "GET configs" => Some(remove_own_configs),
-            "GET info" if self.identity.role < Role::Admin => Some(info::remove_credentials),
-            _ => None,
-        }
-    }
-
     async fn engine(self, path: &RequestPath, request: Request<Body>) -> RouteResult {
         let (mut parts, content) = request.into_parts();
         let method = parts.method.clone();
-        let (route, target) = self.allowed(path, &parts)?;
+        let (route, target) = self.allowed(path, &parts).await?;
         let path = &path.to_string();
         let client = &self.dashboard.0.client;
         registry_auth::add(&self.dashboard.0.config, client, &mut parts.headers).await;
-        if let Some(filter) = self.filter(&route) {
-            let mut answer = client.get(&target).await;
-            answer.iter_mut().for_each(filter);
-            return Ok(json_answer(answer));
-        }
         let is_config = route.kind() == "configs";
         let is_audited = match route.policy {
             Some(policy) => policy.audit.is_some() && is_change(&method),
@@ -239,6 +231,14 @@ impl PageRequest {
             let id = engine_path(path).split('/').nth(1).unwrap_or_default();
             let message = format!("config {id} not found");
             return Err(Refusal::new(StatusCode::NOT_FOUND, message));
+        }
+        let filters = response_filters(route.name, self.identity.role);
+        if !filters.is_empty() {
+            let mut answer = client.get(&target).await;
+            for filter in filters {
+                answer.iter_mut().for_each(filter);
+            }
+            return Ok(json_answer(answer));
         }
         if !is_audited {
             let request = Request::from_parts(parts, content);
@@ -299,9 +299,10 @@ impl PageRequest {
 
     async fn stream(self, path: &RequestPath, request: Request<Body>) -> RouteResult {
         let (mut parts, _) = request.into_parts();
-        let (route, target) = self.allowed(path, &parts)?;
+        let (route, target) = self.allowed(path, &parts).await?;
         // A stream passes the answer on unchanged.
-        if route.kind() == "configs" || self.filter(&route).is_some() {
+        if route.kind() == "configs" || !response_filters(route.name, self.identity.role).is_empty()
+        {
             self.require(Role::Admin, &format!("a stream of {path}"))?;
         }
         let upgrade = upgrade(&mut parts).await?;
@@ -376,13 +377,6 @@ pub fn viewer_routes() -> Vec<(String, Vec<&'static str>)> {
         }
     }
     routes
-}
-
-/// A dockerd, or an older skep, lists the dashboard's users among its configs.
-fn remove_own_configs(configs: &mut Value) {
-    if let Some(all) = configs.as_array_mut() {
-        all.retain(|config| !is_own(config));
-    }
 }
 
 fn json_answer(answer: Result<Value, CliError>) -> Response {

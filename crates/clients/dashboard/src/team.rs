@@ -278,7 +278,7 @@ mod tests {
             );
             assert_eq!(team.identity(&headers).await, None, "{made_up}");
         }
-        let key = api_keys::create();
+        let key = format!("skep_{}", random_key());
         know(User {
             name: "ci".into(),
             ended_sessions: users::EndedSessions::default(),

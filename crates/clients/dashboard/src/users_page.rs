@@ -97,7 +97,10 @@ async fn change(page_request: &PageRequest, asked: Change) -> Result<Value, CliE
         None => None,
     };
     if asked.is_new {
-        let key = asked.is_machine.then(api_keys::create);
+        let key = match asked.is_machine {
+            true => Some(api_keys::create(client).await?),
+            false => None,
+        };
         let user = User {
             name: asked.name.trim().to_owned(),
             ended_sessions: users::EndedSessions::default(),

@@ -83,7 +83,12 @@ impl TlsSettings {
         }
         let (cert, key) = self.client.clone().unwrap_or_default();
         let ca = self.ca.clone().filter(|_| !self.is_unverified);
-        let files = TlsFiles { ca, cert, key };
+        let files = TlsFiles {
+            ca,
+            cert,
+            key,
+            swarm: None,
+        };
         files.config().map_err(|error| error.message)
     }
 }

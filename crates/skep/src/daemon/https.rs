@@ -9,6 +9,7 @@ use std::time::Duration;
 use rustls::ServerConfig;
 use rustls::server::WebPkiClientVerifier;
 use skep_client::Io;
+use skep_client::api_key::MANAGER_NAME;
 use skep_image::SwarmIdentity;
 use skep_node::SwarmNode;
 use skep_rpc::{Credentials, optional_node_verifier};
@@ -172,7 +173,9 @@ fn acceptor_of(
     {
         return Some(acceptor.clone());
     }
-    let (chain, key) = match node.certify_server(&names(node, address)) {
+    // Clients with an API key look for this name, and for the root in the chain.
+    let names = [names(node, address), vec![MANAGER_NAME.to_owned()]].concat();
+    let (mut chain, key) = match node.certify_server(&names) {
         Some(Ok(made)) => (made.chain, made.key.private_key_der()),
         other => {
             if let Some(Err(error)) = other {
@@ -183,6 +186,7 @@ fn acceptor_of(
             (own, credentials.key().private_key_der())
         }
     };
+    chain.extend_from_slice(credentials.roots().certificates());
     let verifier = if knows_nodes {
         optional_node_verifier(&credentials)?
     } else {

@@ -34,7 +34,7 @@ fn an_operators_key_builds_and_deploys_until_it_is_removed() {
     let run = |key: &str, command: &str| {
         let script = format!(
             "cd {} && DOCKER_CUSTOM_HEADERS='Authorization=Bearer {key}' \
-             {PROGRAM} -H tcp://{}:8443 --tls --tlscacert= {command}",
+             {PROGRAM} -H tcp://{}:8443 {command}",
             project.display(),
             manager.address
         );
@@ -48,6 +48,16 @@ fn an_operators_key_builds_and_deploys_until_it_is_removed() {
         });
     };
     expect(&viewer, "build .", "requires the operator role");
+    // To the key of another swarm, this manager is a stranger.
+    let (secret, _) = viewer.trim().rsplit_once('_').unwrap();
+    for flags in ["", "--tls --tlscacert="] {
+        let command = format!("{flags} service ls");
+        expect(
+            &format!("{secret}_00"),
+            &command,
+            "the API key was not sent",
+        );
+    }
     expect(
         &viewer,
         "dashboard user ls",

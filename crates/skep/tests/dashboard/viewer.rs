@@ -11,9 +11,10 @@ use crate::dashboard::access::{ORIGIN, Session};
 use crate::dashboard::team::add_user;
 
 const SECRET: &str = "not-for-viewers";
+const VARIABLE: &str = "a-plain-value";
 const SECRET_BASE64: &str = "bm90LWZvci12aWV3ZXJz";
 
-/// A task on a worker that has the secret as a variable, a file and a log attribute.
+/// A task on a worker that has the secret as a variable, a file and a log attribute, and prints it.
 struct Planted {
     image: String,
     node: String,
@@ -25,11 +26,11 @@ struct Planted {
 fn stack_file(image: &str) -> String {
     let service = json!({
         "image": image,
-        "command": ["sh", "-c", "echo started; exec sleep 1000"],
-        "environment": {"PASSWORD": "secret://password"},
+        "command": ["sh", "-c", "echo started; echo refused $$PASSWORD; exec sleep 1000"],
+        "environment": {"PASSWORD": "secret://password", "TOKEN": VARIABLE},
         "secrets": ["password"],
         "volumes": ["data:/data"],
-        "logging": {"driver": "json-file", "options": {"env": "PASSWORD"}},
+        "logging": {"driver": "json-file", "options": {"env": "PASSWORD,TOKEN"}},
         "deploy": {"placement": {"constraints": ["node.role==worker"]}},
     });
     let secrets = json!({"password": {"external": true}});
@@ -165,10 +166,12 @@ fn no_response_to_a_viewer_contains_a_secret() {
     let [viewer, operator] = ["ann", "bob"].map(|name| Session::log_in(host, name));
     ps_options_need_an_operator(&planted, &viewer, &operator);
     a_plan_checks_no_new_image(&planted, &viewer);
+    logs_are_masked_before_they_are_searched(&planted, &viewer, &operator);
 
     // Both a stack and a service's spec.
     let task = json!({"ContainerSpec": {"Image": planted.image, "Env": ["A=secret://password"]}});
-    let body = json!({"name": "shop", "text": stack_file(&planted.image), "TaskTemplate": task});
+    let file = stack_file(&planted.image).replace(VARIABLE, "a guess");
+    let body = json!({"name": "shop", "text": file, "TaskTemplate": task});
     skep::daemon::features::declare_routes();
     for (route, parameters) in skep_dashboard::viewer_routes() {
         let (method, pattern) = route.split_once(' ').unwrap();
@@ -176,7 +179,14 @@ fn no_response_to_a_viewer_contains_a_secret() {
         for path in planted.paths(pattern) {
             for query in planted.queries(&parameters) {
                 let text = response(&viewer, method, &format!("{path}?{query}"), &body);
-                for hidden in [SECRET, SECRET_BASE64, "PRIVATE KEY", "SWMTKN", "$argon2"] {
+                for hidden in [
+                    SECRET,
+                    SECRET_BASE64,
+                    VARIABLE,
+                    "PRIVATE KEY",
+                    "SWMTKN",
+                    "$argon2",
+                ] {
                     assert!(!text.contains(hidden), "{hidden} in {path}?{query}: {text}");
                 }
                 responses.push(text);
@@ -219,4 +229,34 @@ fn a_plan_checks_no_new_image(planted: &Planted, viewer: &Session<'_>) {
         &json!({"name": "shop", "text": file}),
     );
     assert!(text.contains("requires the operator role"), "{text}");
+}
+
+fn logs_are_masked_before_they_are_searched(
+    planted: &Planted,
+    viewer: &Session<'_>,
+    operator: &Session<'_>,
+) {
+    let search = format!("/api/logs?service={}&stdout=1", planted.service);
+    eventually("an operator reads the secret", || {
+        let (_, text) = operator.get(&search);
+        text.contains(SECRET).then_some(()).ok_or(text)
+    });
+    let (_, text) = operator.get("/api/services/shop_db");
+    assert!(text.contains(VARIABLE), "{text}");
+    let (_, text) = viewer.get("/api/services/shop_db");
+    let has_names = text.contains("TOKEN=***") && text.contains("PASSWORD=secret://password");
+    assert!(has_names, "{text}");
+    // No answer depends on the secret's first letter.
+    for (query, found, missing) in [
+        ("grep=refused", "refused ***", "started"),
+        ("grep=refused+n", "End", "refused"),
+        ("grep=refused+n%7Cstarted&tail=1", "started", "refused"),
+        ("grep=e&tail=1", "refused ***", "started"),
+    ] {
+        let (_, text) = viewer.get(&format!("{search}&{query}"));
+        assert!(
+            text.contains(found) && !text.contains(missing),
+            "{query}: {text}"
+        );
+    }
 }

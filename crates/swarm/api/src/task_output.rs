@@ -1,12 +1,15 @@
 //! The last lines of a task's output, for messages about its failure.
 
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::StreamExt as _;
 use http::Method;
 use skep_client::{CliError, StreamKind};
 use skep_lines::{Joiner, visible_lines};
-use skep_objects::swarmkit::Task;
+use skep_objects::secret_variables::MASK;
+use skep_objects::swarmkit::{Task, TaskSpec};
 use skep_store::View;
 
 use crate::daemon::Program;
@@ -63,22 +66,60 @@ pub fn can_be_masked(view: &View, task: &Task) -> bool {
 
 /// The task's output without the lines of its secrets.
 pub fn mask_secrets(view: &View, task: &Task, output: &str) -> String {
-    /// A shorter line, such as a brace, is also in other text.
-    const MIN_LENGTH: usize = 4;
-    let references = task
-        .spec
-        .iter()
-        .filter_map(|it| it.container_spec())
-        .flat_map(|it| &it.secrets);
-    let texts = references
-        .filter_map(|it| str::from_utf8(&view.secret(&it.secret_id)?.spec.as_ref()?.data).ok());
-    let mut lines: Vec<&str> = texts
-        .flat_map(str::lines)
-        .map(str::trim)
-        .filter(|it| it.len() >= MIN_LENGTH)
-        .collect();
-    lines.sort_by_key(|it| std::cmp::Reverse(it.len()));
-    lines
-        .into_iter()
-        .fold(output.to_owned(), |text, line| text.replace(line, "***"))
+    let mut mask = SecretMask::default();
+    mask.add(view, task.spec.as_deref());
+    mask.apply(output)
+}
+
+/// The lines of some secrets, which must not be shown.
+#[derive(Default)]
+pub struct SecretMask {
+    /// The longest first, because it may contain a shorter one.
+    lines: BTreeSet<(Reverse<usize>, String)>,
+    /// The name of a secret whose value only its driver has.
+    pub unknown: Option<String>,
+}
+
+impl SecretMask {
+    /// Adds the secrets of these specs that still exist.
+    pub fn add<'a>(&mut self, view: &View, specs: impl IntoIterator<Item = &'a TaskSpec>) {
+        /// A shorter line, such as a brace, is also in other text.
+        const MIN_LENGTH: usize = 4;
+        let containers = specs.into_iter().filter_map(TaskSpec::container_spec);
+        let references = containers.flat_map(|it| &it.secrets);
+        let names = BTreeMap::from_iter(references.map(|it| (&it.secret_id, &it.secret_name)));
+        for (id, name) in names {
+            let Some(spec) = view.secret(id).and_then(|it| it.spec.as_ref()) else {
+                continue;
+            };
+            if spec.data.is_empty() {
+                self.unknown = Some(name.clone());
+            }
+            let text = String::from_utf8_lossy(&spec.data);
+            let lines = text.lines().map(str::trim);
+            let lines = lines.filter(|it| it.len() >= MIN_LENGTH);
+            self.lines
+                .extend(lines.map(|it| (Reverse(it.len()), it.to_owned())));
+        }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.lines.is_empty()
+    }
+
+    pub fn apply(&self, text: &str) -> String {
+        let mut text = text.to_owned();
+        for (_, line) in &self.lines {
+            if text.contains(line) {
+                text = text.replace(line, MASK);
+            }
+        }
+        text
+    }
+}
+
+impl std::fmt::Debug for SecretMask {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("SecretMask").finish_non_exhaustive()
+    }
 }

@@ -71,7 +71,11 @@ impl Fixture {
                 .strip_prefix("/v1.43/")
                 .unwrap()
                 .to_owned();
-            if request.uri().query() == Some("filters=probe") {
+            if request
+                .uri()
+                .query()
+                .is_some_and(|it| it.ends_with("filters=probe"))
+            {
                 log.lock().push(format!("{} {path}", request.method()));
             }
             async move {
@@ -191,7 +195,11 @@ async fn a_request_reaches_the_engine_only_with_its_role_and_in_one_spelling() {
         ] {
             for sent in spellings(&format!("/{prefix}/{path}")) {
                 for role in ROLES {
+                    // This manager masks the logs of services and tasks.
+                    let is_masked = role == Viewer
+                        && matches!(route, "GET services/*/logs" | "GET tasks/*/logs");
                     let expected = match needed {
+                        Some(_) if is_masked => (200, vec![format!("GET {}", example(route).1)]),
                         None if path.starts_with("dashboard/") => (403, vec![]),
                         None => (404, vec![]),
                         Some(needed) if role < needed => (refusal(route), vec![]),
@@ -214,9 +222,11 @@ async fn a_stream_needs_the_role_of_its_route_and_skips_no_filter() {
     let fixture = Fixture::new();
     for (route, needed) in engine_routes::all().filter(|(route, _)| route.starts_with("GET ")) {
         let (_, path) = example(route);
-        let is_filtered = path == "info" || path.starts_with("configs");
         for sent in spellings(&format!("/stream/{path}")) {
             for role in ROLES {
+                let is_filtered = path == "info"
+                    || path.starts_with("configs")
+                    || role == Viewer && crate::viewer_secrets::filter(route).is_some();
                 let expected = match needed.map(|role| if is_filtered { Admin } else { role }) {
                     None => 403,
                     Some(needed) if role < needed => refusal(route),

@@ -12,6 +12,7 @@ use skep_api::{
 use skep_async_trait::async_trait;
 use skep_manager::RecordClient;
 use skep_manager::volumes::replicated::host;
+use skep_objects::kept_logs::MASK_PARAMETER;
 use skep_objects::labels;
 use skep_objects::swarmkit::{Annotations, ClusterSpec, Node};
 use skep_objects::thresholds::Metric;
@@ -115,7 +116,7 @@ async fn search(call: Call) -> Result<Response> {
     }
     query.services.sort();
     query.services.dedup();
-    let entries = search_logs(call.api.clone(), query).await?;
+    let entries = search_logs(call.api.clone(), query, call.query.flag(MASK_PARAMETER)).await?;
     Ok(node_logs::respond(
         entries.ready_chunks(MAX_ENTRIES_PER_CHUNK),
     ))

@@ -11,6 +11,7 @@
 
 mod api;
 mod leader;
+mod log_mask;
 mod log_policy;
 mod log_search;
 mod log_subscription;

@@ -20,6 +20,7 @@ use skep_objects::timestamp::system_time;
 use skep_store::View;
 use tokio::sync::mpsc;
 
+use crate::log_mask::{LogMask, MaskedSearch};
 use crate::log_subscription::subscribe_logs;
 use crate::logged_tasks::LoggedTasks;
 use crate::node_logs;
@@ -54,14 +55,24 @@ struct Merger {
     /// For each task, the time of the last line that was sent.
     sent: HashMap<String, LogTime>,
     errors: Vec<String>,
+    mask: Option<LogMask>,
+    search: Option<MaskedSearch>,
 }
 
 /// The entries from `Begin` to `End`. `query` has the ids of the services.
-pub async fn search_logs(daemon: Arc<Daemon>, query: Query) -> Result<BoxStream<LogEntry>> {
+pub async fn search_logs(
+    daemon: Arc<Daemon>,
+    query: Query,
+    masks_secrets: bool,
+) -> Result<BoxStream<LogEntry>> {
     let begun = SystemTime::now();
     let view = daemon.swarm.view()?;
+    let mask = masks_secrets.then(|| LogMask::of(&view, &query.services));
+    let mask = mask.transpose()?;
+    let mut for_nodes = query.clone();
+    let search = mask.as_ref().and_then(|it| it.take_search(&mut for_nodes));
     let nodes = view.nodes().filter(|node| node.runs_skep());
-    let asked = Vec::from_iter(nodes.map(|node| ask(&daemon, node.clone(), &query)));
+    let asked = Vec::from_iter(nodes.map(|node| ask(&daemon, node.clone(), &for_nodes)));
     let results: Vec<_> = stream::iter(asked)
         .buffered(CONCURRENT_NODES)
         .collect()
@@ -89,6 +100,8 @@ pub async fn search_logs(daemon: Arc<Daemon>, query: Query) -> Result<BoxStream<
         client: client.clone(),
         sent: HashMap::new(),
         errors: Vec::new(),
+        mask,
+        search,
     };
     skep_async::spawn(async move {
         tokio::select! {
@@ -151,7 +164,16 @@ impl Merger {
 
     async fn send_all(&mut self, answers: Vec<NodeAnswer>, begun: SystemTime) -> Result<(), Stop> {
         let searched = BTreeSet::from_iter(answers.iter().map(|answer| answer.node.id.clone()));
-        self.merge(answers).await?;
+        let merged = self.merge(answers).await;
+        for line in self
+            .search
+            .take()
+            .into_iter()
+            .flat_map(MaskedSearch::finish)
+        {
+            self.send(line).await?;
+        }
+        merged?;
         let view = self
             .daemon
             .swarm
@@ -235,17 +257,29 @@ impl Merger {
             let Some(Reverse((time, index))) = queue.pop() else {
                 return Ok(());
             };
-            let is_allowed = self.query.pattern.is_none() || count < MAX_MATCHES;
-            let line = next
-                .remove(&index)
-                .flatten()
-                .filter(|_| is_allowed)
-                .ok_or(Stop::Limit(time))?;
+            let is_allowed = (self.query.pattern.is_none() || count < MAX_MATCHES)
+                && !self.search.as_ref().is_some_and(MaskedSearch::is_exhausted);
+            let line = next.remove(&index).flatten().filter(|_| is_allowed);
+            let line = self.masked(line.ok_or(Stop::Limit(time))?)?;
             self.sent.insert(line.task.clone(), time);
-            self.send(line).await?;
-            count += 1;
+            let wanted = match &mut self.search {
+                Some(search) => search.push(line),
+                None => Some(line),
+            };
+            if let Some(line) = wanted {
+                self.send(line).await?;
+                count += 1;
+            }
             to_read.push(index);
         }
+    }
+
+    fn masked(&mut self, mut line: LogLine) -> Result<LogLine, Stop> {
+        if let Some(mask) = &mut self.mask {
+            let applied = mask.apply(&self.daemon, &mut line);
+            applied.map_err(|error| Stop::Failed(error.message))?;
+        }
+        Ok(line)
     }
 
     async fn read(&mut self, answer: &mut NodeAnswer) -> Option<(LogTime, Option<LogLine>)> {
@@ -315,13 +349,14 @@ impl Merger {
             .options
             .until
             .is_none_or(|until| head.time.0 <= until);
+        let text = String::from_utf8_lossy(text).into_owned();
+        let line = self.masked(LogLine { text, ..head })?;
         let pattern = self.query.pattern.as_ref();
-        if !is_new || !is_in_period || pattern.is_some_and(|pattern| !pattern.matches(text)) {
+        if !is_new || !is_in_period || pattern.is_some_and(|it| !it.matches(line.text.as_bytes())) {
             return Ok(());
         }
-        self.sent.insert(head.task.clone(), head.time);
-        let text = String::from_utf8_lossy(text).into_owned();
-        self.send(LogLine { text, ..head }).await
+        self.sent.insert(line.task.clone(), line.time);
+        self.send(line).await
     }
 
     async fn send(&self, line: LogLine) -> Result<(), Stop> {

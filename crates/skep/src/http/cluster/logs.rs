@@ -9,7 +9,7 @@ use proto::task_spec::Runtime;
 use skep_api::log_options::options;
 use skep_engine::{LogOptions, LogRecord, StreamKind};
 use skep_monitoring::{search_logs, subscribe_logs};
-use skep_objects::kept_logs::{LogEntry, LogLine};
+use skep_objects::kept_logs::{LogEntry, LogLine, MASK_PARAMETER};
 use skep_objects::swarmkit as proto;
 
 use super::lookup;
@@ -25,7 +25,7 @@ pub async fn of_service(call: &Call, id: &str) -> Result<Response> {
     let service = lookup::service(&call.api.manager()?, id).await?;
     let tty = has_tty(service.spec.as_ref().and_then(|spec| spec.task.as_deref()));
     let wanted = options(&call.query)?;
-    if wanted.since.is_some() {
+    if needs_search(call, &wanted) {
         return with_kept_lines(call, service.id, None, wanted, tty).await;
     }
     let selector = proto::LogSelector {
@@ -39,7 +39,7 @@ pub async fn of_service(call: &Call, id: &str) -> Result<Response> {
 pub async fn of_task(call: &Call, task: proto::Task) -> Result<Response> {
     let tty = has_tty(task.spec.as_deref());
     let wanted = options(&call.query)?;
-    if wanted.since.is_some() {
+    if needs_search(call, &wanted) {
         return with_kept_lines(
             call,
             task.service_id.to_string(),
@@ -54,6 +54,11 @@ pub async fn of_task(call: &Call, task: proto::Task) -> Result<Response> {
         ..Default::default()
     };
     lines(call, selector, wanted, tty).await
+}
+
+/// Only a search has the kept lines, and joins the parts of a long line, between which a secret may be split.
+fn needs_search(call: &Call, wanted: &LogOptions) -> bool {
+    wanted.since.is_some() || call.query.flag(MASK_PARAMETER)
 }
 
 fn has_tty(spec: Option<&proto::TaskSpec>) -> bool {
@@ -73,7 +78,8 @@ async fn with_kept_lines(
         options,
         pattern: None,
     };
-    let entries = search_logs(call.api.daemon.clone(), query).await?;
+    let masks_secrets = call.query.flag(MASK_PARAMETER);
+    let entries = search_logs(call.api.daemon.clone(), query, masks_secrets).await?;
     let (style, framing) = (LineStyle::of(&call.query), Framing::of(tty));
     let mut problems = Vec::new();
     let mut frame = move |entry| match entry {

@@ -122,7 +122,7 @@ fn endpoint(context: &Context, matches: &Matches) -> Result<(Value, TlsContents)
 
 /// The content of a context's TLS files.
 fn tls_files(stored: &StoredContext) -> Result<TlsContents, CliError> {
-    let Some(TlsFiles { ca, cert, key }) = stored.tls_files() else {
+    let Some(TlsFiles { ca, cert, key, .. }) = stored.tls_files() else {
         return Ok(TlsContents::new());
     };
     let paths = [

@@ -139,6 +139,15 @@ fn shown(at: &str, a: &Value, b: &Value) -> String {
         Value::Null => "none".to_owned(),
         other => other.to_string(),
     };
+    // Viewers read plans, and so do the logs of CI.
+    if at == "Env" {
+        let names = [a, b].map(|it| it.as_str().and_then(|it| it.split('=').next()));
+        return match names {
+            [Some(old), Some(new)] if old != new => format!("{at}: {old} -> {new}"),
+            [Some(name), Some(_)] => format!("{at}: {name}"),
+            _ => at.to_owned(),
+        };
+    }
     if is_short(a) && is_short(b) {
         format!("{at}: {} -> {}", plain(a), plain(b))
     } else {
