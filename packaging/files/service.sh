@@ -50,8 +50,12 @@ be_nobody() {
     unlink_data /var/lib/docker
 }
 
-# Removes the links from Docker's data root into skep's, wherever that is. A new dockerd must not reach skep's data.
+# Removes the links and the mount from Docker's data root into skep's, wherever that is. A new dockerd must not reach skep's data.
 unlink_data() {
+    if [ -d "$1/volumes/_skep" ]; then
+        umount -l "$1/volumes/_skep/volumes" 2>/dev/null || true
+        rmdir "$1/volumes/_skep/volumes" "$1/volumes/_skep" || true
+    fi
     for link in "$1"/volumes/* "$1"/containers/* "$1"/containers/*/*-json.log; do
         target=$(readlink "$link") || continue
         root=${target%"${link#"$1"}"}

@@ -25,6 +25,7 @@ const NOT_LABELS: &[&str] = &[
     "skep.problem",
     // Tags of restic snapshots.
     "skep.image=",
+    "skep.inconsistent",
     "skep.incomplete",
     "skep.load=",
     "skep.local=",

@@ -29,6 +29,8 @@ pub enum Role {
     ReverseProxy,
     /// `skep backup-worker`: the process that makes or restores one backup. Daemons start it.
     BackupWorker,
+    /// `skep backup-pause`: pauses the writers of a volume for the last pass of a backup.
+    BackupPause,
     /// `skep git-deploy DIR`: the process that deploys one checkout, and sees nothing else. Leaders start it.
     GitDeployment,
     /// `skep volume-guard DIR`: the process that fences a replicated volume in time. Daemons start it.
@@ -73,6 +75,7 @@ impl Role {
             Some("shim") => Role::Shim,
             Some("front-door") => Role::ReverseProxy,
             Some(skep_backup::ROLE) => Role::BackupWorker,
+            Some(skep_backup::PAUSE_ROLE) => Role::BackupPause,
             Some(skep_runtime::image_disk::watchdog::ROLE) => Role::VolumeWatchdog,
             Some(skep_automation::ROLE) => Role::GitDeployment,
             Some(skep_mirror::ROLE) => Role::VolumeMirror,

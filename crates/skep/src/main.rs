@@ -32,6 +32,7 @@ fn main() -> ExitCode {
         },
         skep::Role::ReverseProxy => skep::reverse_proxy(),
         skep::Role::BackupWorker => skep_backup::main(),
+        skep::Role::BackupPause => skep_backup::pause_main(),
         skep::Role::VolumeWatchdog => match args.get(2) {
             Some(dir) => skep_runtime::image_disk::watchdog::main(std::path::Path::new(dir)),
             None => ExitCode::FAILURE,

@@ -97,7 +97,8 @@ fn told(lab: &Lab) {
         "{subnet}"
     );
 
-    // A data path of its own, on another interface.
+    // A data path of its own, on another interface. It leads nowhere, so a tunnel would fail the join.
+    first.skep(&words("swarm update --encrypt=false")).ok();
     ip(second, "link add dp0 type veth peer name dp1");
     ip(second, "addr add 10.55.0.1/24 dev dp0");
     ip(second, "link set dp0 up");
@@ -253,7 +254,9 @@ fn translated(lab: &Lab) {
         "add rule inet guard in reject",
     ];
     nft(first, &rules);
-    let said = first.skep(&words("swarm init --advertise-addr 198.51.100.1"));
+    let said = first.skep(&words(
+        "swarm init --encrypt=false --advertise-addr 198.51.100.1",
+    ));
     let warned = "WARNING: a firewall blocks incoming traffic by default (table guard, chain in): open these \
         ports between all nodes: 2377/tcp to managers, 4789/udp, 4790/udp where networks are encrypted";
     assert!(said.stderr.contains(warned), "{}", said.stderr);

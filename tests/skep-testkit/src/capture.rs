@@ -117,7 +117,8 @@ impl Captured {
     #[track_caller]
     pub fn assert_encrypted(&self) {
         assert_eq!(
-            Vec::from_iter(self.ports.keys()),
+            // Nodes that choose their ports are greeted on both.
+            Vec::from_iter(self.ports.keys().filter(|it| *it != "7946/udp")),
             ["2377/tcp", "4790/udp"],
             "{self:?}"
         );

@@ -2,7 +2,7 @@
 # kernel: own
 
 ### a: skep leads a swarm
-skep swarm init --advertise-addr 192.0.2.1
+skep swarm init --encrypt=false --advertise-addr 192.0.2.1
 tell TOKEN "$(skep swarm join-token -q worker)"
 image web
 skep network create -d overlay --attachable --opt encrypted sealed

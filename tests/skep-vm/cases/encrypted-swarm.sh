@@ -2,7 +2,7 @@
 # kernel: own
 
 ### a: a manager
-skep swarm init --advertise-addr 192.0.2.1
+skep swarm init --encrypt=false --advertise-addr 192.0.2.1
 tell TOKEN "$(skep swarm join-token -q worker)"
 image web
 skep network create -d overlay --attachable shared

@@ -3,7 +3,7 @@
 ### a: firewalld lets the swarm's ports in
 ip link set eth1 up
 systemctl start firewalld
-says "source address=NODE_IP port port=4789" skep swarm init --advertise-addr 192.0.2.1
+says "source address=NODE_IP port port=4789" skep swarm init --encrypt=false --advertise-addr 192.0.2.1
 tell TOKEN "$(skep swarm join-token -q worker)"
 firewall-cmd --add-port=2377/tcp --add-port=7946/tcp --add-port=4790/udp
 firewall-cmd --add-rich-rule='rule family=ipv4 source address=192.0.2.2 port port=4789 protocol=udp accept'

@@ -17,7 +17,7 @@ echo "$KEY" >>/root/.ssh/authorized_keys
 systemctl start firewalld
 
 ### a: three commands make an encrypted swarm
-skep swarm init --encrypt ssh://root@192.0.2.1
+skep swarm init ssh://root@192.0.2.1
 skep node add --manager ssh://root@192.0.2.2
 skep node add --manager ssh://root@192.0.2.3
 [ "$(skep node ls | grep -c 'Ready.*\(Leader\|Reachable\)')" = 3 ]

@@ -22,7 +22,7 @@ echo "$KEY" >>/root/.ssh/authorized_keys
 mkdir /backups; mount 192.0.2.1:/backups /backups
 
 ### a: the worker serves a page from a volume
-skep swarm init --encrypt ssh://root@192.0.2.1
+skep swarm init ssh://root@192.0.2.1
 skep node add ssh://root@192.0.2.2
 skep node update --label-add data=yes "$WORKER"
 echo RESTIC_PASSWORD=s3cret | skep secret create backup-keys -

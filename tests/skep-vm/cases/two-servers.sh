@@ -1,7 +1,7 @@
 # Two servers are one swarm: an overlay, an encrypted one, and the mesh, before and after a reboot.
 
 ### a: a swarm begins
-skep swarm init --advertise-addr 192.0.2.1
+skep swarm init --encrypt=false --advertise-addr 192.0.2.1
 tell TOKEN "$(skep swarm join-token -q worker)"
 image web
 

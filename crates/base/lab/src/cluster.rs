@@ -25,6 +25,7 @@ pub struct ClusterBuilder {
     report: fn(&str),
     daemon_flags: Vec<String>,
     start: StartHost,
+    is_plain_text: bool,
 }
 
 /// A lab whose hosts have joined one swarm: managers first.
@@ -54,6 +55,7 @@ impl Cluster {
             report: |_| {},
             daemon_flags: Vec::new(),
             start: |host, _| host.start(),
+            is_plain_text: false,
         }
     }
 
@@ -97,6 +99,12 @@ impl ClusterBuilder {
         self
     }
 
+    /// The swarm is not encrypted.
+    pub fn in_plain_text(mut self) -> Self {
+        self.is_plain_text = true;
+        self
+    }
+
     /// Starts another daemon than skep on every host.
     pub fn started_by(mut self, start: StartHost) -> Self {
         self.start = start;
@@ -120,7 +128,11 @@ impl ClusterBuilder {
         let first = lab.hosts.get(self.first_leader);
         let first = first.context("a cluster needs a manager")?;
         let leader = format!("{}:2377", first.address);
-        let body = json!({"ListenAddr": "0.0.0.0:2377", "AdvertiseAddr": first.address.to_string(), "Spec": {}});
+        let spec = match self.is_plain_text {
+            true => json!({"Labels": {skep_objects::ENCRYPT_LABEL: "false"}}),
+            false => json!({}),
+        };
+        let body = json!({"ListenAddr": "0.0.0.0:2377", "AdvertiseAddr": first.address.to_string(), "Spec": spec});
         expect_ok("init", &first.api("POST", "/swarm/init", Some(&body))?)?;
         let swarm = first.api("GET", "/swarm", None)?.json();
         let hosts = lab.hosts.iter().enumerate();

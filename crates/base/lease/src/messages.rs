@@ -10,6 +10,9 @@ use crate::{ConversionProgress, Lease, ReplicaSet, Request};
 /// The gRPC metadata of the answer to [`NodeMessage::Change`] that has the committed lease. Earlier releases send none.
 pub const LEASE_HEADER: &str = "skep-lease-bin";
 
+/// In a replica's directory: the blocks that scrubs have overwritten, as `TIME/OFFSET`.
+pub const OVERWRITTEN_DIR: &str = "overwritten";
+
 /// A node's request to start watching.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
@@ -43,6 +46,7 @@ pub struct VolumeAssignment {
     pub id: String,
     pub name: String,
     pub labels: BTreeMap<String, String>,
+    /// With `sync=true` if the managers have chosen that.
     pub options: BTreeMap<String, String>,
     /// The volume was removed: all nodes delete their data.
     pub is_removed: bool,
@@ -51,6 +55,18 @@ pub struct VolumeAssignment {
     /// On the leader: the stored state cannot be decoded, and `replica_set` is empty.
     #[serde(skip)]
     pub is_unreadable: bool,
+}
+
+impl VolumeAssignment {
+    /// The options as the user has given them.
+    #[must_use]
+    pub fn given_options(&self) -> BTreeMap<String, String> {
+        let mut options = self.options.clone();
+        if self.replica_set.is_sync_by_default {
+            options.remove("sync");
+        }
+        options
+    }
 }
 
 /// A node's report on the volume with this id.
@@ -96,6 +112,9 @@ pub struct Report {
     pub snapshot_id: Option<u64>,
     /// Why the node cannot store the volume.
     pub problem: Option<String>,
+    /// An asynchronous volume could be synchronous here: the disk takes direct I/O, and not all replicas are behind a relay.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub can_be_synchronous: bool,
     /// The node has deleted its data, as assigned.
     pub is_gone: bool,
     /// Local volumes that hold its unreplicated writes.

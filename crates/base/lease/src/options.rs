@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use skep_objects::go_duration;
+use skep_objects::local_data::storage::leaves_sync_open;
 
 use crate::conversion::FROM_OPTION;
 
@@ -35,6 +36,8 @@ pub struct VolumeOptions {
     /// The maximum replication lag.
     pub every: Duration,
     pub sync: SyncMode,
+    /// Neither `sync` nor `every` is given, so the managers choose the mode. `sync` is `Off` until they have.
+    pub leaves_sync_open: bool,
 }
 
 impl VolumeOptions {
@@ -48,6 +51,7 @@ impl VolumeOptions {
             size: None,
             every: DEFAULT_EVERY,
             sync: SyncMode::Off,
+            leaves_sync_open: leaves_sync_open(DRIVER, options),
         };
         for (name, value) in options {
             let bad = |expects: &str| format!("option {name}={value}: expected {expects}");

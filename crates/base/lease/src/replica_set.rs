@@ -11,7 +11,7 @@ use skep_objects::swarmkit::mount::Type;
 use skep_objects::swarmkit::task_spec::Runtime;
 use skep_objects::swarmkit::{Driver, Mount, ServiceSpec, TaskSpec, Volume};
 
-use crate::{Conversion, Lease, Request, VolumeOptions};
+use crate::{Conversion, Lease, Request, SyncMode, VolumeOptions};
 
 /// A note that is never stored: the leader adds it to its responses, with [`crate::status::of`].
 pub const STATUS_NOTE: &str = "skep.copies.status";
@@ -45,6 +45,9 @@ pub struct ReplicaSet {
     /// Nodes whose local volume of this name was not chosen for the conversion. They rename it if they get a replica.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub superseded: Vec<String>,
+    /// The managers have made the volume synchronous, because its options leave that open.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_sync_by_default: bool,
 }
 
 /// A node that has the volume, or is to get it.
@@ -194,10 +197,15 @@ pub fn is_replicated(volume: &Volume) -> bool {
     ReplicaSet::is_on(volume)
 }
 
-/// The options of a replicated volume.
+/// The options of a replicated volume, with the mode that the managers have chosen.
 #[must_use]
 pub fn options_of(volume: &Volume) -> Option<VolumeOptions> {
-    VolumeOptions::parse(&volume.spec.as_ref()?.driver.as_ref()?.options).ok()
+    let mut options = VolumeOptions::parse(&volume.spec.as_ref()?.driver.as_ref()?.options).ok()?;
+    let is_chosen = |state: Option<ReplicaSet>| state.is_some_and(|state| state.is_sync_by_default);
+    if options.leaves_sync_open && ReplicaSet::of(volume).is_ok_and(is_chosen) {
+        options.sync = SyncMode::On;
+    }
+    Some(options)
 }
 
 /// Empty for a task that is not a container.

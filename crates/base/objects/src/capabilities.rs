@@ -18,6 +18,9 @@ const SINCE_0_3_0: &str = "encryption";
 /// The volume option `sync`. It needs FUSE.
 const SYNC_VOLUMES: &str = "sync-volumes";
 
+/// The node reports whether a task has written to a host path.
+const WRITE_WATCHES: &str = "write-watches";
+
 /// The program that a node runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Program {
@@ -46,7 +49,7 @@ fn lists(labels: &BTreeMap<String, String>, capability: &str) -> bool {
 
 /// The engine labels of this release.
 pub fn own_labels(has_fuse: bool) -> [(String, String); 3] {
-    let mut list = COMMON.to_owned();
+    let mut list = format!("{COMMON},{WRITE_WATCHES}");
     if has_fuse {
         list = format!("{list},{SYNC_VOLUMES}");
     }
@@ -105,6 +108,11 @@ impl swarmkit::Node {
             .is_some_and(|labels| !lists(labels, SYNC_VOLUMES))
     }
 
+    pub fn lacks_write_watches(&self) -> bool {
+        self.engine_labels()
+            .is_some_and(|labels| !lists(labels, WRITE_WATCHES))
+    }
+
     pub(crate) fn engine_labels(&self) -> Option<&BTreeMap<String, String>> {
         Some(&self.description.as_ref()?.engine.as_ref()?.labels)
     }
@@ -149,7 +157,7 @@ mod tests {
             assert_eq!(Program::of(&labels), Program::Skep);
             assert_eq!(lists(&labels, SYNC_VOLUMES), has_fuse);
             let names = labels[CAPABILITIES_LABEL].split(',');
-            assert_eq!(names.count(), 15 + usize::from(has_fuse));
+            assert_eq!(names.count(), 16 + usize::from(has_fuse));
         }
     }
 }

@@ -2,10 +2,14 @@
 
 use crate::labels::data::allows_overlap;
 use crate::local_data::kind::{DataPolicy, MountFacts, MountKind};
-use crate::local_data::storage::Storage;
+use crate::local_data::storage::{self, Storage};
 use crate::swarmkit::update_config::UpdateOrder;
 use crate::swarmkit::{Mount, ServiceSpec};
-use crate::{DATA_OVERLAP_LABEL, LOST_AFTER_LABEL};
+use crate::{DATA_LABEL, DATA_OVERLAP_LABEL, LOST_AFTER_LABEL};
+
+/// What changes for a swarm in plain text.
+pub const ENCRYPTION: &str = "The leader encrypts the traffic between nodes, over 4790/udp or 7946/udp, once all nodes run \
+    this version for good. To keep plain text, use --encrypt=false.";
 
 /// A difference, with the way to keep the old behaviour.
 #[derive(Debug, PartialEq, Eq)]
@@ -31,21 +35,49 @@ pub fn of_service(spec: &ServiceSpec) -> Vec<ChangedDefault> {
             way_out: format!("For a cache, set the label {LOST_AFTER_LABEL}=0s."),
         });
     }
+    let may_become_fixed = |mount: &&Mount| {
+        let is_host_path = Storage::of_mount(mount).0 == Storage::HostPath;
+        is_host_path && policy.watches_writes(mount) && kind(&policy, mount) == MountKind::Preferred
+    };
+    if let Some(mount) = mounts.iter().find(may_become_fixed) {
+        changes.push(ChangedDefault {
+            what: format!(
+                "Service {name} stays on its node once it has written to {}, unless that is a shared file system.",
+                mount.source
+            ),
+            way_out: format!("If that is no data, set the label {DATA_LABEL} to an empty value."),
+        });
+    }
+    if let Some(mount) = mounts.iter().find(|mount| leaves_sync_open(mount)) {
+        changes.push(ChangedDefault {
+            what: format!(
+                "Service {name} gets synchronous replication of {} at its next planned restart.",
+                mount.source
+            ),
+            way_out: "To stay asynchronous, give the volume the option sync=false.".to_owned(),
+        });
+    }
     let mut configs = spec.update.iter().chain(&spec.rollback);
     let starts_first = configs.any(|config| config.order() == UpdateOrder::StartFirst);
-    let written = mounts
-        .iter()
-        .find(|mount| policy.is_only_writer(mount) && kind(&policy, mount) != MountKind::NotLocal);
+    let written = mounts.iter().find(|mount| {
+        policy.is_only_writer(mount) && kind(&policy, mount).is_data() || may_become_fixed(mount)
+    });
     if let Some(mount) = written.filter(|_| starts_first && !allows_overlap(spec)) {
         changes.push(ChangedDefault {
             what: format!(
-                "Service {name} stops first in an update, because it writes to {}.",
+                "Service {name} stops first in an update, if it writes to {}.",
                 mount.source
             ),
             way_out: format!("If two writers are safe, set the label {DATA_OVERLAP_LABEL}=true."),
         });
     }
     changes
+}
+
+fn leaves_sync_open(mount: &Mount) -> bool {
+    let options = mount.volume_options.as_ref();
+    let driver = options.and_then(|options| options.driver_config.as_ref());
+    driver.is_some_and(|driver| storage::leaves_sync_open(&driver.name, &driver.options))
 }
 
 fn kind(policy: &DataPolicy, mount: &Mount) -> MountKind {
@@ -90,7 +122,18 @@ mod tests {
         check(json!({"skep.lost-after": "0s"}), volume(), &[]);
         check(json!({"skep.data.overlap": "true"}), volume(), &["waits"]);
         let path = |is_read_only| json!({"Type": "bind", "Source": "/srv", "Target": "/srv", "ReadOnly": is_read_only});
-        check(json!({}), path(false), &["stops"]);
+        check(json!({}), path(false), &["stays", "stops"]);
+        check(json!({"skep.data": ""}), path(false), &[]);
         check(json!({}), path(true), &[]);
+        let replicated = |options| {
+            json!({"Type": "volume", "Source": "data", "Target": "/data",
+            "VolumeOptions": {"DriverConfig": {"Name": "skep", "Options": options}}})
+        };
+        check(json!({}), replicated(json!({"copies": "2"})), &["gets"]);
+        check(
+            json!({}),
+            replicated(json!({"copies": "2", "every": "5s"})),
+            &[],
+        );
     }
 }

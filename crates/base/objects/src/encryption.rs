@@ -6,6 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::problems::Problem;
 use crate::skep_v1::{TunnelMode, TunnelPeer, TunnelPlan, TunnelSettings};
+use crate::swarmkit::ClusterSpec;
+use crate::{ENCRYPT_LABEL, go_bool};
 
 /// The gRPC metadata by which a joining node says that it supports an encrypted swarm.
 pub const JOIN_METADATA: &str = "skep-encryption";
@@ -15,6 +17,9 @@ pub const MAX_TUNNEL_MTU: u32 = 1440;
 pub const MIN_TUNNEL_MTU: u32 = 960;
 /// What VXLAN adds to a container's packet inside the tunnel.
 pub const VXLAN_OVERHEAD: u32 = 70;
+
+/// The port of a tunnel whose first port is closed or taken. Docker's instructions open it for gossip, which only dockerd needs.
+pub const SPARE_PORT: u16 = 7946;
 
 /// The answer of `GET /swarm/encryption`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -89,6 +94,12 @@ impl TunnelPeer {
         self.addresses.iter().filter_map(|text| text.parse().ok())
     }
 
+    /// The port of its tunnel, in a swarm with this data path port.
+    #[must_use]
+    pub fn tunnel_port(&self, data_path_port: u16) -> u16 {
+        chosen_port(self.port, data_path_port)
+    }
+
     /// Where the managers get its packets from.
     pub fn seen_at(&self) -> impl Iterator<Item = SocketAddr> {
         self.seen_endpoints
@@ -137,6 +148,41 @@ impl TunnelPlan {
     pub fn mode(&self) -> TunnelMode {
         self.settings.unwrap_or_default().mode()
     }
+
+    /// Whether the swarm uses the tunnel, and has another host to talk to. `peers` has this node too.
+    #[must_use]
+    pub fn needs_tunnel(&self) -> bool {
+        let has_others = self.peers.len() > 1 || !self.guests.is_empty();
+        self.mode() != TunnelMode::Off && has_others
+    }
+
+    /// The port of this node's tunnel, in a swarm with this data path port.
+    #[must_use]
+    pub fn own_port(&self, data_path_port: u16) -> u16 {
+        chosen_port(self.port.unwrap_or_default().number, data_path_port)
+    }
+}
+
+/// The ports that a firewall may open for the tunnel, the preferred one first.
+#[must_use]
+pub fn tunnel_ports(data_path_port: u16) -> [u16; 2] {
+    [data_path_port.wrapping_add(1), SPARE_PORT]
+}
+
+fn chosen_port(number: u32, data_path_port: u16) -> u16 {
+    match u16::try_from(number) {
+        Ok(port @ 1..) => port,
+        _ => tunnel_ports(data_path_port)[0],
+    }
+}
+
+/// Whether the operator has chosen plain text. Every other swarm is encrypted as soon as it can be.
+#[must_use]
+pub fn is_plain_text_chosen(spec: &ClusterSpec) -> bool {
+    let labels = spec.annotations.as_ref().map(|own| &own.labels);
+    labels
+        .and_then(|labels| labels.get(ENCRYPT_LABEL))
+        .is_some_and(|value| go_bool::parse(value) == Some(false))
 }
 
 /// Whether the internet routes this address.

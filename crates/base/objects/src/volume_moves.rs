@@ -86,6 +86,31 @@ pub struct MoveAssignment {
     pub paths: BTreeSet<String>,
 }
 
+/// A host path that becomes a slot's data when this task writes to it.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct PathWatch {
+    pub node: String,
+    pub task: String,
+    /// The service's name and the slot's number, as in the claim.
+    pub service: String,
+    pub slot: u64,
+    /// A path, or the name of a volume whose files are at one.
+    pub source: String,
+    /// Where the task has it.
+    pub target: String,
+    /// The managers know of a write, and only ask whether the file system is shared.
+    pub is_written: bool,
+}
+
+/// What a node has found out about a watched path.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PathFinding {
+    /// It is on a file system that other nodes can have too.
+    Shared,
+    /// The task has written to it, or the node cannot rule that out.
+    Written,
+}
+
 /// All that the managers ask of a node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Assignments {
@@ -93,6 +118,8 @@ pub struct Assignments {
     pub moves: BTreeMap<String, MoveAssignment>,
     /// The paths to look for, by the id of the search.
     pub searches: BTreeMap<String, String>,
+    #[serde(default)]
+    pub watches: BTreeSet<PathWatch>,
 }
 
 /// A message of a node.
@@ -121,6 +148,10 @@ pub enum Report {
     Move {
         id: String,
         progress: Progress,
+    },
+    Watched {
+        watch: PathWatch,
+        finding: PathFinding,
     },
 }
 

@@ -121,7 +121,6 @@ export function volumeBackupsView(name, node) {
         ["Destination", status.To],
         ["Retention", status.Keep ?? "keep all"],
         ["Last backup", backupState(volume)],
-        ["Warning", status.Warning],
         ["Last restore test", testState(status.LastTest)],
         ["Next backup", timeElement(parseTime(status.Next))],
         ["Last check", timeElement(parseTime(status.LastCheck))],
@@ -140,8 +139,11 @@ function history(volume) {
   const path = `/backups?volume=${encodeURIComponent(volume.Name)}#${Last?.ID}`;
   const { data, placeholder } = cachedGet(path, [], enginePath(volume.node));
   if (!data) return emptyMessage(placeholder);
-  const state = (/** @type {any} */ row) =>
-    row.Damaged ? badge("bad", "damaged") : row.Incomplete ? badge("soon", "incomplete") : badge("good", "complete");
+  const state = (/** @type {any} */ row) => {
+    if (row.Damaged) return badge("bad", "damaged");
+    if (row.Incomplete) return badge("soon", "incomplete");
+    return row.Inconsistent ? badge("soon", "inconsistent") : badge("good", "complete");
+  };
   return table({
     name: "backup-history",
     rows: /** @type {any[]} */ (data).filter((row) => row.Volume === volume.Name || row.Damaged),

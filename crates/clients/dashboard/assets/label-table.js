@@ -12,6 +12,7 @@ export const SHM_SIZE_LABEL = "skep.shm-size";
 export const SECURITY_OPT_LABEL = "skep.security-opt";
 export const PORTS_LABEL = "skep.ports";
 export const KEEP_DIGESTS_LABEL = "skep.keep-digests";
+export const ENCRYPT_LABEL = "skep.encrypt";
 export const PLACEMENT_STRATEGY_LABEL = "skep.placement.strategy";
 export const REBALANCE_LABEL = "skep.rebalance";
 export const LOST_AFTER_LABEL = "skep.lost-after";
@@ -82,6 +83,7 @@ export const BACKUP_SECRET_LABEL = "skep.backup.secret";
 export const BACKUP_KEEP_LABEL = "skep.backup.keep";
 export const BACKUP_BEFORE_LABEL = "skep.backup.before";
 export const BACKUP_AFTER_LABEL = "skep.backup.after";
+export const BACKUP_LIVE_LABEL = "skep.backup.live";
 export const BACKUP_DUMP_LABEL = "skep.backup.dump";
 export const BACKUP_LOAD_LABEL = "skep.backup.load";
 export const BACKUP_TEST_LABEL = "skep.backup.test";
@@ -116,6 +118,7 @@ export const IMAGE_VOLUME_LABEL = "skep.image-volume";
 export const PREVIEW_LABEL = "skep.preview";
 export const BUILD_INPUTS_LABEL = "skep.build-inputs";
 export const ADOPT_DRAINED_LABEL = "skep.adopt.drained";
+export const ADOPT_PENDING_LABEL = "skep.adopt.pending";
 export const ADOPT_REPLICAS_LABEL = "skep.adopt.replicas";
 export const ONE_OFF_LABEL = "skep.one-off";
 export const ONE_OFF_ATTACHED_LABEL = "skep.one-off.attached";
@@ -216,6 +219,11 @@ export const BACKUP_SETTINGS = [
     label: "skep.backup.after",
     flag: "",
     help: "A command to run in the container after each backup",
+  },
+  {
+    label: "skep.backup.live",
+    flag: "",
+    help: "true copies files while they change: nothing is paused, and the backup need not be of one instant",
   },
   {
     label: "skep.backup.dump",

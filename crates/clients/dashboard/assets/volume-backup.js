@@ -91,6 +91,7 @@ export function openRestore(volume, backup) {
         `The data is replaced with the backup of ${dateText(parseTime(backup.Time))} from ${backup.Host}.`,
         "Changes made since then are lost.",
         backup.Incomplete && "This backup is incomplete. The files that it lacks are removed.",
+        backup.Inconsistent && "This backup is inconsistent. Its files were written to while it was made.",
       ),
       running().length > 0 &&
         h("p", { class: "error" }, "The volume is in use. Scale ", serviceLinks(running()), " to 0 first."),

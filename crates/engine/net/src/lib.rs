@@ -54,7 +54,7 @@ pub use ingress::{IngressSpec, PROXY_UID};
 pub use macvlan::{IpvlanFlag, IpvlanMode, MacvlanMode, MacvlanSpec, ParentedLink};
 pub use net::{Net, SwarmTunnel};
 pub use overlay::wireguard::process::{TUNNEL_ROLE, serve_tunnel, tunnel_main};
-pub use overlay::wireguard::{PeerEndpoints, tunnel_address};
+pub use overlay::wireguard::{Guest, PeerEndpoints, PortListener, greet, tunnel_address};
 pub use overlay::{IpsecKey, OverlaySpec, OverlaySubnet, SwarmSpec, source_towards};
 pub use publish::{OpenPort, PortMapping, PublishedPort, Reach};
 pub use skep_netlink::route::{InterfaceStats, LinkKind, NewLink, RouteSocket};

@@ -37,6 +37,7 @@ pub mod systemd;
 pub mod user;
 
 pub use sys::memory::trim_heap;
+pub use sys::mount::read_only_mount;
 pub use sys::names::use_built_in_name_sources;
 
 pub use container::{CreateError, available_capabilities, emulated_architectures};

@@ -24,7 +24,7 @@ pub fn prepare(config: &mut EngineConfig) -> Result<Vec<DockerPaths>> {
         .collect();
     all.dedup();
     for paths in &all {
-        let _ = paths.update_all();
+        let _ = paths.update_all().and_then(|()| paths.mount_for_backups());
         config
             .bind_aliases
             .extend(paths.aliases().unwrap_or_default());
@@ -50,7 +50,7 @@ async fn follow(
 ) -> Result<(), ServiceError> {
     let (_, mut events) = engine.events().subscribe();
     let all = paths.clone();
-    spawn_blocking(move || all.update_all()).await??;
+    spawn_blocking(move || all.update_all().and_then(|()| all.mount_for_backups())).await??;
     status.succeeded();
     loop {
         let event = events.recv().await?;

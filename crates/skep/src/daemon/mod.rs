@@ -224,7 +224,13 @@ async fn daemon(
         extras: config.service_extras.clone(),
         engine: local_engine.clone(),
         features: features::in_swarm(&setup, &config),
-        is_upgrade_pending: skep_upgrade::is_upgrade_pending,
+        state_labels: &[
+            (
+                skep_objects::UPGRADE_PENDING_LABEL,
+                skep_upgrade::is_upgrade_pending,
+            ),
+            (skep_objects::ADOPT_PENDING_LABEL, skep_adopt::can_undo),
+        ],
         migration_check: |root| Box::pin(skep_adopt::check::open_differences(root)),
     };
     let swarm = log_phase("swarm node", assembly.open(&engine)).await;

@@ -145,6 +145,18 @@ fn the_dry_run_names_what_could_not_start_again_or_loses_data() {
 }
 
 #[test]
+fn a_loss_of_data_blocks_the_migration_until_it_is_accepted_by_name() {
+    let host = DockerHost::start(&skep_testkit::dockerd().unwrap(), &[]);
+    host.script("run scratch --rm -v /data");
+    for flags in [&[][..], &["--accept-loss", "another"]] {
+        let said = host.refusal(flags);
+        assert!(said.contains("--accept-loss scratch"), "{said}");
+    }
+    host.docker("exec scratch ls /data");
+    host.adopt(&["--accept-loss", "scratch"]);
+}
+
+#[test]
 fn a_static_address_is_kept_from_neighbours_that_start_first() {
     let host = DockerHost::start(&skep_testkit::dockerd().unwrap(), &[]);
     host.script(

@@ -116,8 +116,8 @@ fn migrate_and_roll_back(seed: u64) {
     let (early, late): (Vec<_>, Vec<_>) = FEATURES.into_iter().partition(|_| rng.random());
     early.iter().for_each(|it| drop(host.script(it.0)));
     compare(&host, &early, || {
-        let announced = host.adopt(&["--dry-run"]);
-        host.adopt(&[]);
+        let announced = host.adopt(&["--dry-run", "--accept-loss=gone"]);
+        host.adopt(&["--accept-loss=gone"]);
         announced
     });
     late.iter().for_each(|it| drop(host.script(it.0)));
@@ -128,7 +128,7 @@ fn migrate_and_roll_back(seed: u64) {
     });
     assert!(!host.docker("volume ls").contains("removed"));
     // Nothing is left in skep that would block a second migration.
-    host.adopt(&["--dry-run"]);
+    host.adopt(&["--dry-run", "--accept-loss=gone"]);
 }
 
 /// Those of `SKEP_ADOPT_SEEDS`, or else these.

@@ -162,7 +162,9 @@ impl Past {
             let said = self.swarm.skep(1, "swarm doctor");
             let is_named =
                 ["db", "parked"].map(|name| said.contains(&format!("another volume {name} on")));
-            (is_named == [true; 2] && !said.contains("migration"))
+            // The swarm stays in plain text while the migration can be undone.
+            let mut others = said.lines().filter(|it| !it.contains("is not encrypted"));
+            (is_named == [true; 2] && !others.any(|it| it.contains("migration")))
                 .then_some(())
                 .ok_or(said)
         });

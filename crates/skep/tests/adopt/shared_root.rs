@@ -75,6 +75,16 @@ fn finish_removes_only_what_dockerd_made_and_old_volume_paths_lead_to_the_data()
     host.skep("restart backup db").ok();
     host.skep("exec backup ls /d/table").ok();
     host.skep("exec db ls /d/table").ok();
+
+    let archive = "tar -cf - -C docker volumes | tar -xOf - volumes/_skep/volumes/vol/_data/table";
+    assert_eq!(host.script(archive).trim(), "volumes/vol/_data/table");
+    host.script("! rm -r docker 2>/dev/null");
+    assert!(
+        host.host()
+            .data_root()
+            .join("volumes/vol/_data/table")
+            .exists()
+    );
 }
 
 #[test]

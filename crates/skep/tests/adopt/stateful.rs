@@ -21,7 +21,8 @@ fn a_database_on_a_worker_closes_its_files_and_returns_to_its_volume() {
         &format!("node update --availability active {}", swarm.host(0).name),
     );
 
-    let said = swarm.adopt_all(&[]);
+    assert!(!swarm.adopt_all(&[]).status.success());
+    let said = swarm.adopt_all(&["--accept-loss=db"]);
     assert!(said.status.success(), "{said:?}");
     let text = String::from_utf8_lossy(&said.stdout);
     assert!(text.contains("in its anonymous volume at /cache"), "{text}");

@@ -223,7 +223,7 @@ fn the_schedule_finds_a_lost_pack_file_and_a_check_names_the_backup() {
 }
 
 #[test]
-fn a_volume_in_use_without_room_for_a_snapshot_is_backed_up_with_an_error() {
+fn a_volume_in_use_without_room_for_a_snapshot_is_paused_instead() {
     let site = Site::new(1);
     let host = site.host(0);
     crate::backups::busybox(host);
@@ -237,9 +237,13 @@ fn a_volume_in_use_without_room_for_a_snapshot_is_backed_up_with_an_error() {
     assert!(mounted.unwrap().success());
     skep(host, "volume create -d skep -o size=32m data").ok();
     skep(host, "volume backup data").ok();
-    skep(host, "run -d -v data:/data busybox sleep 1000").ok();
+    skep(host, "run -d --name one -v data:/data busybox sleep 1000").ok();
+    skep(host, "volume backup data").ok();
+    skep(host, "rm -f one").ok();
+    skep(host, "volume create -d skep -o size=32m log").ok();
+    skep(host, "run -d -v data:/data -v log:/log busybox sleep 1000").ok();
     let refused = skep(host, "volume backup data").refused();
-    let why = "has no snapshot: no space left on device";
+    let why = "have no snapshot: no space left on device";
     assert!(refused.contains(why), "{refused}");
-    assert_eq!(backups(host, "data", "").len(), 2);
+    assert_eq!(backups(host, "data", "").len(), 3);
 }

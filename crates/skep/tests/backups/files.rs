@@ -1,8 +1,10 @@
-//! Plain volumes that are in use: the warning, mapped files, long paths, and the container of the hooks.
+//! Plain volumes that are in use: one instant, mapped files, long paths, and the container of the hooks.
 
+use std::io::Write as _;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use super::{Site, busybox, content, restored, status};
+use super::{Site, busybox, content, restored};
 use crate::operations::{assert_has, sh};
 
 /// Changes a mapped page, waits for a backup, and changes it again. The second write alone changes none of the file's times.
@@ -62,32 +64,63 @@ fn a_path_that_is_longer_than_the_kernel_accepts_is_restored() {
     assert_eq!(at_the_bottom("copy", shown), "deep 0o100640 2");
 }
 
+/// Writes one counter to `a`, and then to `sub/z`. At any instant they differ by one at most.
+const COUNTER: &str = "mkdir /data/sub; dd if=/dev/urandom of=/data/m bs=1M count=30; n=0; \
+    while :; do n=$((n+1)); echo $n >/data/new; mv /data/new /data/a; echo $n >/data/new; mv /data/new /data/sub/z; done";
+
 #[test]
-fn only_a_volume_that_is_written_to_during_its_backup_gets_a_warning() {
+fn a_backup_is_of_one_instant_or_fails() {
     let site = Site::new(1);
     let host = site.host(0);
     busybox(host);
     sh(
         host,
-        "skep run -d --init --name app -v data:/data busybox sh -c 'mkdir /data/sub; sleep 1000'",
+        &format!("skep run -d --init --name app -v data:/data busybox sh -c '{COUNTER}'"),
     )
     .ok();
-    std::thread::sleep(Duration::from_millis(300));
-    assert!(
-        !sh(host, "skep volume backup data 2>&1")
-            .ok()
-            .contains("WARNING")
-    );
     sh(
         host,
-        "skep exec -d app sh -c 'while :; do date >/data/sub/log; done'",
+        "skep exec app sh -c 'until [ -e /data/sub/z ]; do sleep 0.1; done'",
     )
     .ok();
+    sh(
+        host,
+        "skep volume backup data && skep volume restore --from data copy",
+    )
+    .ok();
+    let restored = sh(
+        host,
+        "skep run --rm -v copy:/data busybox cat /data/a /data/sub/z",
+    )
+    .ok();
+    let counts = Vec::from_iter(restored.lines().map(|line| line.parse::<u64>().unwrap()));
+    assert!(matches!(counts[0] - counts[1], 0 | 1), "{counts:?}");
+    sh(host, "skep exec app true").ok();
+
+    // A process of the host is not paused.
+    let log = host.data_root().join("volumes/data/_data/log");
+    let is_over = AtomicBool::new(false);
+    let refusal = std::thread::scope(|scope| {
+        scope.spawn(|| {
+            let mut file = std::fs::File::create(&log).unwrap();
+            file.set_len(20 << 20).unwrap();
+            while !is_over.load(Ordering::Relaxed) {
+                file.write_all(&[1; 100]).unwrap();
+                std::thread::sleep(Duration::from_micros(100));
+            }
+        });
+        let made = sh(host, "skep volume backup data");
+        is_over.store(true, Ordering::Relaxed);
+        made
+    });
+    assert_has(&refusal.refused(), "kept as inconsistent");
     assert_has(
-        &sh(host, "skep volume backup data 2>&1").ok(),
-        "WARNING: sub/log was written to",
+        &sh(host, "skep volume backups --volume data").ok(),
+        "inconsistent",
     );
-    assert!(status(host, "data")["Warning"].is_string());
+    let refusal = sh(host, "skep volume restore --from data other").refused();
+    assert_has(&refusal, "is inconsistent");
+    assert_has(&refusal, "the last complete one is");
 }
 
 #[test]

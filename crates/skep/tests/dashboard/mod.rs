@@ -104,6 +104,7 @@ fn a_user_runs_a_swarm_in_a_browser() {
     let site = site(
         // Not the standard cluster: the steps need tasks on a known node, which two nodes guarantee.
         Cluster::managers(1)
+            .in_plain_text()
             .workers(1)
             .daemon_flag("--dashboard=:8443"),
     );

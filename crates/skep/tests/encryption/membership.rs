@@ -7,7 +7,7 @@ use crate::command_line;
 
 #[test]
 fn dockerd_prevents_encryption_and_cannot_join_afterwards() {
-    let mut swarm = Swarm::start(1, "");
+    let mut swarm = Swarm::start(1, "--encrypt=false");
     swarm.lab.hosts[3].stop();
     std::fs::remove_dir_all(swarm.host(3).data_root()).unwrap();
     swarm.lab.hosts[3].start_dockerd(&[]).unwrap();
@@ -22,7 +22,10 @@ fn dockerd_prevents_encryption_and_cannot_join_afterwards() {
     skep(swarm.manager(), "swarm update --encrypt");
     for role in ["worker", "manager"] {
         let refusal = command_line::docker(swarm.host(3), &swarm.join_command(role)).refused();
-        assert!(refusal.contains("this swarm is encrypted"), "{refusal}");
+        assert!(
+            refusal.contains("this swarm is encrypted") && refusal.contains("--encrypt=false"),
+            "{refusal}"
+        );
     }
     assert_eq!(
         docker(swarm.manager(), "node ls -q").lines().count(),
@@ -32,7 +35,7 @@ fn dockerd_prevents_encryption_and_cannot_join_afterwards() {
 
 #[test]
 fn a_removed_node_loses_access_and_a_node_that_leaves_keeps_nothing() {
-    let swarm = Swarm::start(1, "--encrypt");
+    let swarm = Swarm::start(1, "");
     swarm.join(3, "worker");
     swarm.deploy_web(0);
     swarm.assert_connected(&[0, 3]);
@@ -63,18 +66,17 @@ fn a_removed_node_loses_access_and_a_node_that_leaves_keeps_nothing() {
     docker(swarm.host(3), "swarm leave --force");
     assert_eq!(tunnel_pid(swarm.host(3)), None);
     skep(swarm.host(3), "swarm init");
-    assert!(!skep(swarm.host(3), "node inspect --pretty self").contains("Encrypted"));
+    assert_eq!(tunnel_pid(swarm.host(3)), None, "one node needs no tunnel");
 }
 
 #[test]
-fn a_node_whose_tunnel_cannot_be_opened_does_not_join() {
-    let swarm = Swarm::start(1, "--encrypt --data-path-port 5000");
+fn a_node_whose_tunnel_does_not_work_does_not_join() {
+    let swarm = Swarm::start(1, "--data-path-port 5000");
     let host = swarm.host(3);
     let netns = skep_net::Netns::recover(&host.namespace).unwrap().unwrap();
-    let holder = netns
-        .run(|| std::net::UdpSocket::bind("0.0.0.0:5001"))
-        .unwrap()
-        .unwrap();
+    let bind = |port| std::net::UdpSocket::bind(("0.0.0.0", port)).unwrap();
+    let holders = netns.run(|| [5001, 7946].map(bind)).unwrap();
+    drop_incoming(host, "meta l4proto udp drop");
     for role in ["worker", "manager"] {
         // Through a follower.
         let token = skep(swarm.manager(), &format!("swarm join-token -q {role}"));
@@ -83,7 +85,7 @@ fn a_node_whose_tunnel_cannot_be_opened_does_not_join() {
             swarm.manager().address
         );
         let refusal = command_line::docker(host, &join).refused();
-        assert!(refusal.contains(":5001/udp"), "{refusal}");
+        assert!(refusal.contains("5001/udp"), "{refusal}");
         assert_eq!(
             docker(host, "info -f {{.Swarm.LocalNodeState}}"),
             "inactive"
@@ -94,7 +96,8 @@ fn a_node_whose_tunnel_cannot_be_opened_does_not_join() {
         MANAGERS
     );
     assert!(!host.exec_root().join("netns/tunnel").exists());
-    drop(holder);
+    drop(holders);
+    accept_incoming(host);
     swarm.join(3, "worker");
     swarm.await_path(3, 0, PathState::Direct);
 }

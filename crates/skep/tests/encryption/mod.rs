@@ -1,5 +1,6 @@
 //! An encrypted swarm: the switch, nodes behind NAT, and what fails meanwhile.
 
+mod defaults;
 mod membership;
 mod nat;
 mod outages;

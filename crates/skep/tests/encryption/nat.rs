@@ -12,7 +12,7 @@ const RECOVERY_GOAL: Duration = Duration::from_secs(10);
 
 #[test]
 fn a_worker_behind_nat_gets_images_and_volumes_and_serves_the_mesh() {
-    let mut swarm = Swarm::start(1, "--encrypt");
+    let mut swarm = Swarm::start(1, "");
     swarm.add_router(1, Nat::RandomPorts, &[3]);
     let capture = swarm.capture();
     swarm.join(3, "worker");
@@ -53,7 +53,7 @@ fn a_worker_behind_nat_gets_images_and_volumes_and_serves_the_mesh() {
 
 #[test]
 fn two_nats_meet_and_nodes_behind_one_router_use_their_lan() {
-    let mut swarm = Swarm::start(3, "--encrypt");
+    let mut swarm = Swarm::start(3, "");
     let home = swarm.add_router(1, Nat::KeepsPorts, &[3, 4]);
     swarm.add_router(2, Nat::KeepsPorts, &[5]);
     (3..6).for_each(|index| swarm.join(index, "worker"));
@@ -72,7 +72,7 @@ fn two_nats_meet_and_nodes_behind_one_router_use_their_lan() {
 
 #[test]
 fn random_ports_are_relayed_by_another_manager_when_the_first_fails() {
-    let mut swarm = Swarm::start(2, "--encrypt");
+    let mut swarm = Swarm::start(2, "");
     swarm.add_router(1, Nat::RandomPorts, &[3]);
     swarm.add_router(2, Nat::RandomPorts, &[4]);
     (3..5).for_each(|index| swarm.join(index, "worker"));
@@ -104,7 +104,7 @@ fn random_ports_are_relayed_by_another_manager_when_the_first_fails() {
 
 #[test]
 fn an_idle_node_outlasts_its_mappings_and_follows_new_addresses() {
-    let mut swarm = Swarm::start(1, "--encrypt");
+    let mut swarm = Swarm::start(1, "");
     let mut router = swarm.add_router(1, Nat::RandomPorts, &[3]);
     router.expire_mappings_after(15);
     swarm.join(3, "worker");
@@ -157,7 +157,7 @@ fn an_idle_node_outlasts_its_mappings_and_follows_new_addresses() {
 
 #[test]
 fn the_swarm_finds_the_mtu_of_its_narrowest_path() {
-    let mut swarm = Swarm::start(2, "--encrypt");
+    let mut swarm = Swarm::start(2, "");
     let pppoe = swarm.add_router(1, Nat::KeepsPorts, &[3]);
     pppoe.run("ip link set wan mtu 1492");
     let vpn = swarm.add_router(2, Nat::KeepsPorts, &[4]);
@@ -192,7 +192,7 @@ fn the_swarm_finds_the_mtu_of_its_narrowest_path() {
 
 #[test]
 fn a_path_that_becomes_narrower_heals_while_nobody_looks() {
-    let mut swarm = Swarm::start(1, "--encrypt");
+    let mut swarm = Swarm::start(1, "");
     let router = swarm.add_router(1, Nat::KeepsPorts, &[3]);
     swarm.join(3, "worker");
     swarm.deploy_web(0);
@@ -205,7 +205,7 @@ fn a_path_that_becomes_narrower_heals_while_nobody_looks() {
 
 #[test]
 fn a_relayed_node_is_no_synchronous_standby() {
-    let mut swarm = Swarm::start(2, "--encrypt");
+    let mut swarm = Swarm::start(2, "");
     swarm.add_router(1, Nat::RandomPorts, &[3]);
     swarm.add_router(2, Nat::RandomPorts, &[4]);
     (3..5).for_each(|index| swarm.join(index, "worker"));
@@ -219,7 +219,10 @@ fn a_relayed_node_is_no_synchronous_standby() {
             &format!("node update --availability drain {manager}"),
         );
     }
-    for (volume, options) in [("delayed", ""), ("synchronous", "-o sync=true")] {
+    for (volume, options) in [
+        ("delayed", "-o sync=false"),
+        ("synchronous", "-o sync=true"),
+    ] {
         docker(
             swarm.manager(),
             &format!("volume create -d skep -o copies=2 -o size=64m {options} {volume}"),

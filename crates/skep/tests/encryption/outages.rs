@@ -6,7 +6,7 @@ use super::*;
 
 #[test]
 fn paths_survive_restarts_without_a_quorum() {
-    let mut swarm = Swarm::start(2, "--encrypt");
+    let mut swarm = Swarm::start(2, "");
     swarm.add_router(1, Nat::RandomPorts, &[3]);
     swarm.add_router(2, Nat::RandomPorts, &[4]);
     (3..5).for_each(|index| swarm.join(index, "worker"));
@@ -34,7 +34,7 @@ fn paths_survive_restarts_without_a_quorum() {
 
 #[test]
 fn a_tunnel_process_that_ends_or_hangs_is_replaced() {
-    let mut swarm = Swarm::start(1, "--encrypt");
+    let mut swarm = Swarm::start(1, "");
     swarm.add_router(1, Nat::RandomPorts, &[3]);
     swarm.join(3, "worker");
     swarm.deploy_web(0);
@@ -64,7 +64,7 @@ fn a_tunnel_process_that_ends_or_hangs_is_replaced() {
 
 #[test]
 fn a_blocked_pair_is_relayed_until_its_direct_path_holds_again() {
-    let mut swarm = Swarm::start(2, "--encrypt");
+    let mut swarm = Swarm::start(2, "");
     (3..5).for_each(|index| swarm.join(index, "worker"));
     swarm.deploy_web(0);
     swarm.assert_connected(&[3, 4]);
@@ -84,7 +84,7 @@ fn a_blocked_pair_is_relayed_until_its_direct_path_holds_again() {
     assert_no_failure(&load);
     drop(load);
 
-    drop_incoming(swarm.host(4), "udp dport 4790 drop");
+    drop_incoming(swarm.host(4), "udp dport { 4790, 7946 } drop");
     eventually("the doctor names the node", || {
         let doctor = swarm.manager().skep(&["swarm", "doctor"]);
         let is_named = doctor.code == 1 && doctor.stdout.contains("host1 does not reach host5");
@@ -92,7 +92,7 @@ fn a_blocked_pair_is_relayed_until_its_direct_path_holds_again() {
     });
     accept_incoming(swarm.host(4));
 
-    // After a power cut the node has a new key, and still knows that its swarm is encrypted.
+    // After a power cut the node still knows that its swarm is encrypted.
     let capture = swarm.capture();
     swarm.lab.hosts[4].lose_power();
     swarm.lab.hosts[4].start().unwrap();

@@ -7,7 +7,7 @@ use crate::command_line;
 
 #[test]
 fn a_running_swarm_is_switched_without_a_failed_request() {
-    let swarm = Swarm::start(1, "");
+    let swarm = Swarm::start(1, "--encrypt=false");
     swarm.join(3, "worker");
     swarm.deploy_web(0);
     let tasks = swarm.task_ids();
@@ -44,11 +44,11 @@ fn a_running_swarm_is_switched_without_a_failed_request() {
 
 #[test]
 fn a_switch_that_would_break_a_path_changes_nothing() {
-    let swarm = Swarm::start(1, "");
+    let swarm = Swarm::start(1, "--encrypt=false");
     swarm.join(3, "worker");
     swarm.deploy_web(0);
     let load = swarm.load(&[0, 3]);
-    drop_incoming(swarm.host(3), "udp dport 4790 drop");
+    drop_incoming(swarm.host(3), "udp dport { 4790, 7946 } drop");
     let refusal = command_line::skep(swarm.manager(), "swarm update --encrypt").refused();
     assert!(refusal.contains("nothing was changed"), "{refusal}");
     assert!(
@@ -76,7 +76,7 @@ fn a_switch_that_would_break_a_path_changes_nothing() {
 
 #[test]
 fn encrypted_networks_and_a_custom_port_work_through_both_switches() {
-    let swarm = Swarm::start(0, "--data-path-port 5000");
+    let swarm = Swarm::start(0, "--encrypt=false --data-path-port 5000");
     swarm.deploy_web(0);
     docker(
         swarm.manager(),

@@ -135,6 +135,36 @@ fn data_outlasts_an_update_that_cannot_run_a_prune_and_a_drain_without_a_target(
 }
 
 #[test]
+fn a_host_path_becomes_data_when_its_task_writes_to_it() {
+    let cluster = start();
+    let (manager, host4) = (&cluster.hosts[0], &cluster.hosts[HOST4]);
+    let [written, read] = ["db", "web"].map(|name| cluster.dir().join(name));
+    for path in [&written, &read] {
+        fs::create_dir(path).unwrap();
+        fs::write(path.join("page"), "old").unwrap();
+    }
+    let bind = |path: &PathBuf, target: &str| {
+        format!("--mount type=bind,src={},dst={target}", path.display())
+    };
+    create_on_host4(
+        &cluster,
+        "web",
+        &format!("{} --mount type=tmpfs,dst=/d", bind(&read, "/w")),
+    );
+    // What the host writes is not the task's.
+    fs::write(read.join("page"), "new").unwrap();
+    create_on_host4(&cluster, "db", &bind(&written, "/d"));
+    await_output(manager, "service inspect --pretty db", |shown| {
+        shown.stdout.contains("fixed data on host4")
+    });
+    manager
+        .skep(&words("node update --availability drain host4"))
+        .refused();
+    await_containers(&cluster.hosts[HOST5], "web", 1);
+    await_starts(host4, "db", 1);
+}
+
+#[test]
 fn a_task_waits_for_a_vanished_volume_until_its_backup_is_restored() {
     let mut cluster = start();
     create_on_host4(
@@ -234,7 +264,11 @@ fn a_linked_volume_is_a_host_path() {
     link(HOST4, "shared");
     link(HOST5, "shared");
     link(HOST4, "disk");
-    create_on_host4(&cluster, "uploads", "--mount src=shared,dst=/d");
+    create_on_host4(
+        &cluster,
+        "uploads",
+        "--mount src=shared,dst=/d --label skep.data=",
+    );
     create_on_host4(&cluster, "db", "--mount src=disk,dst=/d");
 
     await_output(manager, "service inspect --pretty uploads", |shown| {
@@ -306,7 +340,10 @@ fn a_preferred_directory_that_is_empty_on_the_next_node_is_reported() {
         create_on_host4(
             &cluster,
             name,
-            &format!("--mount type=bind,src={},dst=/d", path.display()),
+            &format!(
+                "--label skep.data= --mount type=bind,src={},dst=/d",
+                path.display()
+            ),
         );
     }
     skep(manager, "node update --availability drain host4");

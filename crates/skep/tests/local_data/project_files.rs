@@ -56,13 +56,11 @@ fn roll_out(files: &str, warning: &str) {
         fs::write(&script, text).unwrap();
         fs::set_permissions(&script, fs::Permissions::from_mode(0o755)).unwrap();
         fs::write(project.join("state"), state).unwrap();
-        skep(
-            manager,
-            &format!(
-                "stack deploy --detach=false --files {files} -c {} shop",
-                file.display()
-            ),
-        );
+        let line = format!("stack deploy --files {files} -c {} shop", file.display());
+        let output = manager.skep(&crate::command_line::words(&line));
+        // A copy that cannot be synced fails the release.
+        let has_conflict = files == "copy" && !state.is_empty();
+        assert_eq!(output.code != 0, has_conflict, "{output:?}");
     };
     let await_app = |expected: &str| {
         eventually(&format!("the application has {expected}"), || {
@@ -77,14 +75,20 @@ fn roll_out(files: &str, warning: &str) {
 
     deploy(1, "");
     await_app("1 1 {{ title }}");
-    deploy(2, "replaced");
+    let assert_warned = || {
+        let errors = docker(
+            manager,
+            "service ps --no-trunc --format {{.Error}} shop_app",
+        );
+        assert!(errors.contains(warning), "{errors}");
+    };
+    let state = if files == "copy" { "" } else { "replaced" };
+    deploy(2, state);
     let (host, id) = await_app("12 12 {{ title }}");
-    let errors = docker(
-        manager,
-        "service ps --no-trunc --format {{.Error}} shop_app",
-    );
-    assert!(errors.contains(warning), "{errors}");
-    deploy(2, "replaced");
+    if files != "copy" {
+        assert_warned();
+    }
+    deploy(2, state);
     assert_eq!(await_app("12 12 {{ title }}").1, id);
 
     // A hook that fails has the new files, and the running task keeps its own.
@@ -116,6 +120,13 @@ fn roll_out(files: &str, warning: &str) {
     let states = docker(manager, "service ps --format {{.CurrentState}} shop_once");
     let completed = states.lines().map(|it| it.starts_with("Complete"));
     assert_eq!(Vec::from_iter(completed), [true; 2], "{states}");
+
+    if files == "copy" {
+        fs::write(&file, FILE.replace("IMAGE", IMAGE)).unwrap();
+        deploy(3, "replaced");
+        await_app("1223 1223 {{ title }}");
+        assert_warned();
+    }
 }
 
 pub(super) const ON_HOST2: &str = "placement: {constraints: [node.hostname == host2]}";

@@ -131,6 +131,7 @@ fn broken_ways(cluster: &mut Cluster) {
 #[test]
 fn the_doctor_finds_dead_published_ports_and_loss() {
     let cluster = Cluster::standard()
+        .in_plain_text()
         .start(env!("CARGO_BIN_EXE_skep"))
         .unwrap();
     let (manager, worker) = (&cluster.hosts[0], &cluster.hosts[4]);

@@ -19,6 +19,7 @@ fn metrics_the_doctor_and_a_dump_tell_what_is() {
     // Not the standard cluster: it compares the leader's metrics, and the doctor's warning about a single manager.
     let mut cluster = Cluster::managers(1)
         .workers(2)
+        .in_plain_text()
         .daemon_flag("--metrics-addr")
         .daemon_flag("0.0.0.0:9323")
         .start(env!("CARGO_BIN_EXE_skep"))

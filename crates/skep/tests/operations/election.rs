@@ -9,7 +9,8 @@ const IMAGE: &str = "127.0.0.1:1/built:1";
 
 #[test]
 fn a_node_serves_an_image_that_is_requested_during_an_election() {
-    let cluster = Cluster::standard().start(PROGRAM).unwrap();
+    // The script watches the connection between the nodes, which a tunnel would hide.
+    let cluster = Cluster::standard().in_plain_text().start(PROGRAM).unwrap();
     let (source, target) = (&cluster.hosts[3], &cluster.hosts[4]);
     source
         .docker_with_input(&["import", "-", IMAGE], &images::busybox().unwrap())

@@ -83,7 +83,15 @@ impl Peers {
 
     fn init(&self, host: usize) {
         let address = self.host(host).address;
-        self.docker(host, &format!("swarm init --advertise-addr {address}"));
+        // A dockerd takes no notice of the flag's label.
+        let init = [
+            "swarm",
+            "init",
+            "--encrypt=false",
+            "--advertise-addr",
+            &address.to_string(),
+        ];
+        self.host(host).skep(&init).ok();
     }
 
     fn join(&self, host: usize, role: &str, manager: usize) {

@@ -50,7 +50,10 @@ fn a_second_checkout_and_a_second_stack_leave_the_data_alone() {
     assert_eq!(read("shop_app"), "2new2[x]rs");
 
     two.write("orders.json", "{}");
-    assert_has(&two.deploy("shop"), &["./orders.json stays as it is"]);
+    assert_has(
+        &two.try_deploy("shop").refused(),
+        &["./orders.json stays as it is"],
+    );
     skep(&cluster, "stack rollback shop 1");
     assert_eq!(read("shop_app"), "11[x]rs");
 
@@ -162,7 +165,7 @@ fn a_rollback_or_restore_that_cannot_bring_the_files_back_fails() {
     run_in(&cluster, "shop_app", "printf + >>/conf/a").ok();
     assert_has(
         &two.run("skep stack rollback shop").refused(),
-        &["incomplete", "./conf/a"],
+        &["did not succeed", "./conf/a"],
     );
 
     let record = skep(&cluster, "stack inspect shop");

@@ -17,6 +17,7 @@ const UNRELEASED: &[&str] = &[
     "skep.backup-last-mount",
     "skep.data-format",
     "skep.removed-services",
+    "skep.shared-path",
 ];
 
 #[test]

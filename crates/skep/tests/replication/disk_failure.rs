@@ -31,7 +31,7 @@ fn the_standby_takes_over_from_a_disk_that_hangs_and_from_one_that_fails() {
     let frozen = FrozenDisk::of(&cluster.hosts[first]).unwrap();
     let failure = (first, SystemTime::now());
     // A new assignment, so that the write of the state file hangs before the next probe of the disk.
-    let change = format!("volume create -d skep -o copies=2 -o every=9s {VOLUME}");
+    let change = format!("volume create -d skep -o copies=2 -o sync=true -o every=9s {VOLUME}");
     docker(client, &change).ok();
     let loss = database::await_failover(&cluster, &writers, failure, &BTreeSet::new()).unwrap();
     await_text(client, &tasks, "its disk does not respond");

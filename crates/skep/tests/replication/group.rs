@@ -120,9 +120,12 @@ fn fail_over_and_move(is_sync: bool) {
         &format!("volume create -d skep -o copies=1 -o size=512m {WAL}"),
     );
     if is_sync {
-        let add = "service update --mount-add source=more,target=/m,volume-driver=skep,volume-opt=copies=2 shop_db";
+        let add = "service update --mount-add source=more,target=/m,volume-driver=skep,volume-opt=copies=2,volume-opt=sync=false shop_db";
         for refusal in [lowered.refused(), docker(client, add).refused()] {
-            assert!(refusal.contains("set the option sync on both"), "{refusal}");
+            assert!(
+                refusal.contains("give both volumes the same option sync"),
+                "{refusal}"
+            );
         }
         return;
     }

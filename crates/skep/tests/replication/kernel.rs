@@ -62,9 +62,9 @@ fn a_node_without_fuse_is_named_when_sync_is_refused() {
         .start(SKEP)
         .unwrap();
     let create = "volume create -d skep -o copies=2";
-    docker(&cluster.hosts[0], &format!("{create} old")).ok();
-    for name in ["old", "new"] {
-        let refusal = docker(&cluster.hosts[0], &format!("{create} -o sync=true {name}")).refused();
+    docker(&cluster.hosts[0], &format!("{create} -o sync=false old")).ok();
+    for arguments in ["-o sync=true old", "new"] {
+        let refusal = docker(&cluster.hosts[0], &format!("{create} {arguments}")).refused();
         assert!(
             refusal.contains("host4 does not support the option sync"),
             "{refusal}"

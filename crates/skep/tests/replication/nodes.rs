@@ -97,8 +97,7 @@ fn whatever_could_give_two_writers_or_too_few_replicas_is_refused_with_the_reaso
 #[test]
 fn an_old_replica_goes_on_only_when_the_primary_is_removed_and_gets_a_new_one() {
     let mut cluster = start(2);
-    let mount =
-        "--mount source=notes,target=/n,volume-driver=skep,volume-opt=copies=2,volume-opt=size=32m";
+    let mount = "--mount source=notes,target=/n,volume-driver=skep,volume-opt=copies=2,volume-opt=size=32m,volume-opt=sync=false";
     docker(&cluster.hosts[0], "node update --availability pause host1").ok();
     let script = "sh -c [~-e~/n/first~]~||~hostname~>/n/first;~sleep~1000";
     let line =

@@ -14,7 +14,7 @@ fn start(cluster: ClusterBuilder, constraint: &str) -> (Cluster, Writers) {
     let cluster = cluster.daemon_flag("--metrics-addr").daemon_flag(METRICS);
     let cluster = cluster.start(SKEP).unwrap();
     database::import(&cluster).unwrap();
-    let volume = "{driver: skep, driver_opts: {copies: '2'}}";
+    let volume = "{driver: skep, driver_opts: {copies: '2', sync: 'false'}}";
     database::deploy(&cluster.hosts[0], volume, constraint);
     let writers = Writers::start(&cluster.hosts);
     (cluster, writers)

@@ -19,7 +19,7 @@ fn start(flags: &str) -> (Cluster, usize, usize) {
         .ok();
     docker(
         client,
-        "volume create -d skep -o copies=2 -o size=32m notes",
+        "volume create -d skep -o copies=2 -o size=32m -o sync=false notes",
     )
     .ok();
     let create = "service create -q --name one --stop-signal KILL --mount source=notes,target=/n";
@@ -84,6 +84,12 @@ fn a_scrub_repairs_and_reports_a_damaged_replica() {
     set_last_scrub(&cluster, (primary, standby), 0);
     cluster.hosts[primary].start().unwrap();
     await_repair(&cluster, &image);
+    let kept = cluster.hosts[standby]
+        .data_root()
+        .join("volumes/notes/overwritten");
+    let scrub = kept.read_dir().unwrap().next().unwrap().unwrap().path();
+    let chunk = std::fs::read(scrub.join((OFFSET - OFFSET % 65536).to_string())).unwrap();
+    assert!(chunk.windows(4).any(|bytes| bytes == b"oops"));
 }
 
 #[test]

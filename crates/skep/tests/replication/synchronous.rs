@@ -60,13 +60,13 @@ fn fail_over(cluster: &Cluster, writers: &Writers) -> usize {
 
 #[test]
 fn a_failover_loses_rows_only_after_sync_is_switched_off() {
-    let (cluster, writers) = start("size: 256m");
+    let (cluster, writers) = start("size: 256m, sync: 'false'");
     writers.await_restart(|| deploy(&cluster, "size: 256m, sync: 'true'"));
     assert_eq!(fail_over(&cluster, &writers), 0);
-    writers.await_restart(|| deploy(&cluster, "size: 512m, sync: 'true'"));
+    writers.await_restart(|| deploy(&cluster, "size: 512m"));
     assert_eq!(fail_over(&cluster, &writers), 0);
     assert_eq!(queue_size(&cluster, &writers), 1024);
-    let change = format!("volume create -d skep -o copies=2 -o size=512m {VOLUME}");
+    let change = format!("volume create -d skep -o copies=2 -o size=512m -o sync=false {VOLUME}");
     writers.await_restart(|| _ = docker(&cluster.hosts[0], &change).ok());
     assert!(queue_size(&cluster, &writers) > 16 * 1024);
     assert_ne!(fail_over(&cluster, &writers), 0);

@@ -106,13 +106,14 @@ impl Site {
         let cluster = Cluster::standard()
             .workers(HOSTS - MANAGERS)
             .started_by(boot);
+        let cluster = match variant {
+            Variant::Plain => cluster.in_plain_text(),
+            Variant::Synchronous | Variant::Encrypted => cluster,
+        };
         let cluster = cluster.start(program()).unwrap();
         let (client, client_address) = cluster.make_client().unwrap();
         let capture = (variant == Variant::Encrypted).then(|| {
             topology::route_to_lan(&client, &cluster.hosts[0]);
-            cluster.hosts[0]
-                .skep(&["swarm", "update", "--encrypt"])
-                .ok();
             Capture::start(&cluster, client_address, WIRE_MARKER)
         });
         let peers = Peers::start(client, &cluster.hosts[1]);

@@ -18,7 +18,7 @@ pub struct Stack {
     /// The tag of the web application's image, and the text of its page.
     pub build: u32,
     pub replicas: u64,
-    /// The database's volume has the option `sync`.
+    /// The database's volume is synchronous.
     pub is_synchronous: bool,
 }
 
@@ -46,7 +46,11 @@ impl Stack {
             replicas,
             is_synchronous,
         } = self;
-        let sync = if is_synchronous { ", sync: 'true'" } else { "" };
+        let sync = if is_synchronous {
+            ""
+        } else {
+            ", sync: 'false'"
+        };
         let (binds, image) = (database::binds().join(", "), database::IMAGE);
         let (traefik, socket) = (conda_program("traefik"), first.socket());
         let (traefik, socket) = (traefik.display(), socket.display());

@@ -300,6 +300,8 @@ fn a_service_follows_the_worker_that_has_built_its_image(cluster: &Cluster) {
     build(other, "job", 3);
     let said = run(Host::skep, manager, "service update -d --force job");
     runs(cluster, "job", &[2]);
+    let refused = manager.skep(&["service", "update", "-d", "--image", "job", "job"]);
+    assert!(refused.refused().contains("does not replace the image"));
     let (_, advice) = said.split_once("name it as ").unwrap();
     let pinned = advice.split_whitespace().next().unwrap();
     run(

@@ -52,7 +52,7 @@ pub use agent::{Agent, AgentConfig, DRAIN_TIMEOUT};
 pub use dependencies::Dependencies;
 
 pub use engine::sockets::is_listening;
-pub use engine::{EngineExecutor, EngineExecutorConfig};
+pub use engine::{EngineExecutor, EngineExecutorConfig, StateLabel};
 pub use executor::{Controller, Executor, TaskError};
 pub use health::service_reports;
 pub use host_engine::HostEngine;

@@ -1,6 +1,7 @@
 //! The record of whether the swarm is encrypted, and who may be a member then. The feature `encryption` changes it.
 
 use serde::{Deserialize, Serialize};
+use skep_objects::encryption::MAX_TUNNEL_MTU;
 use skep_objects::skep_v1::TunnelMode;
 use skep_store::View;
 use skep_store::records::{Json, NamedRecord, Record, UnreadableRecord};
@@ -9,8 +10,8 @@ const NAME: &str = "encryption";
 const DEFAULT_DATA_PATH_PORT: u16 = 4789;
 
 /// Why dockerd is refused.
-pub(crate) const UNSUPPORTED_NODE: &str =
-    "this swarm is encrypted, which needs skep on every node, not dockerd";
+pub(crate) const UNSUPPORTED_NODE: &str = "this swarm is encrypted, which needs skep on every node, not dockerd. \
+     To admit dockerd, run `skep swarm update --encrypt=false` on a manager";
 
 /// The stored state. A swarm without the record is not encrypted.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,6 +21,9 @@ pub struct Encryption {
     pub step: u64,
     /// The largest packet that fits all paths inside the tunnel.
     pub mtu: u32,
+    /// The leader has begun this test by itself, so every path has to be direct.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_automatic: bool,
 }
 
 /// The stages in the order in which a swarm goes through them. All nodes apply one before the next begins.
@@ -50,6 +54,15 @@ impl NamedRecord for Encryption {
 }
 
 impl Encryption {
+    /// The record of a swarm that is encrypted from its start.
+    pub(crate) fn of_new_swarm() -> Self {
+        Self {
+            stage: EncryptionStage::On,
+            mtu: MAX_TUNNEL_MTU,
+            ..Self::default()
+        }
+    }
+
     pub fn load(view: &View) -> Result<Self, UnreadableRecord> {
         Ok(Self::get(view, NAME)?.unwrap_or_default())
     }
@@ -73,8 +86,9 @@ impl EncryptionStage {
     }
 }
 
-/// The tunnel uses the port after this one.
-pub(crate) fn data_path_port(view: &View) -> u16 {
+/// The swarm's port for VXLAN, from which the tunnel's ports follow.
+#[must_use]
+pub fn data_path_port(view: &View) -> u16 {
     let port = view
         .the_cluster()
         .and_then(|cluster| u16::try_from(cluster.vxlanudp_port).ok());

@@ -77,6 +77,7 @@ pub use unlock::unlock_key;
 /// What leader services use of the manager, beside [`volumes`].
 pub mod support {
     pub use crate::allocator::ingress_network;
+    pub use crate::ca::tokens::role_of_token;
     pub use crate::clock::{Clock, Moment};
     pub use crate::control::service::{create as create_service, update as update_service};
     pub use crate::control::service::{remove as remove_service, with_features};
@@ -86,7 +87,7 @@ pub mod support {
         replicated_volume::keep_grown_sizes, secret::create as create_secret,
     };
     pub use crate::control_error::ControlError;
-    pub use crate::encryption::{Encryption, EncryptionStage};
+    pub use crate::encryption::{Encryption, EncryptionStage, data_path_port};
     pub use crate::endpoints::{data_path_address, exposed_port, wireguard_key};
     pub use crate::engines::Engines;
     pub use crate::image_records::{HeldBackImages, KeptImages, hold_back_image, keep_images};
@@ -115,9 +116,11 @@ pub mod support {
 pub mod local_data {
     pub use crate::data_location::claim::Claim;
     pub use crate::data_location::data_move::DataMove;
-    pub use crate::data_location::doubt::{confirm as confirm_claim, is_in_doubt, is_rival};
+    pub use crate::data_location::doubt::{
+        is_confirmed as is_claim_confirmed, is_in_doubt, is_rival,
+    };
     pub use crate::data_location::empty_source::refuse_empty_source;
-    pub use crate::data_location::inventory::{Inventory, NodeVolume, PathSearch};
+    pub use crate::data_location::inventory::{Inventory, NodeVolume, PathSearch, SharedPath};
     pub use crate::data_location::left_behind::warnings as left_behind_warnings;
     pub use crate::data_location::lost_node::Replacement;
     pub use crate::data_location::mounts::{DataUse, storage_of_volume};
@@ -125,6 +128,7 @@ pub mod local_data {
     pub use crate::data_location::search::{is_namesake, may_turn_up, tasks_with};
     pub use crate::data_location::slot::{DataSlot, single_writer_source};
     pub use crate::data_location::takeover::{Takeover, begin_term};
+    pub use crate::data_location::writes::{note_finding, watches as path_watches};
     pub use crate::orchestrator::data_moves::places::{locate, mount_places, preview};
     pub use crate::orchestrator::data_moves::requests::begin;
 }

@@ -1,6 +1,6 @@
 //! A daemon's swarm node: the engine of this host, its tasks, and real managers.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use skep_agent::{DRAIN_TIMEOUT, EngineExecutor, EngineExecutorConfig};
@@ -40,8 +40,7 @@ pub struct Assembly {
     /// The connection to the daemon's API, which starts later than the node.
     pub engine: LocalEngine,
     pub features: Features,
-    /// Whether the daemon with this data root can still be rolled back to its previous program.
-    pub is_upgrade_pending: fn(&Path) -> bool,
+    pub state_labels: &'static [skep_agent::StateLabel],
     pub migration_check: MigrationCheck,
 }
 
@@ -52,7 +51,7 @@ impl Assembly {
             prefer_local_images: self.prefer_local_images,
             extras: self.extras.clone(),
             supervisor: self.features.node.supervisor.clone(),
-            is_upgrade_pending: Some(self.is_upgrade_pending),
+            state_labels: self.state_labels,
         };
         let executor = EngineExecutor::new(engine.clone(), engine.images().clone(), config);
         let node = SwarmNode::open(SwarmConfig {

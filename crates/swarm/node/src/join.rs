@@ -9,6 +9,7 @@ use tracing::{debug, warn};
 
 use crate::error::SwarmError;
 use crate::member_run::MemberRun;
+use crate::path_trial::{self, TrialError};
 use crate::state::PendingJoin;
 
 /// The first and the longest pause between two tries of a join.
@@ -19,7 +20,7 @@ impl MemberRun {
     /// Requests a certificate from one manager after the other until one issues it or all refuse. If no
     /// manager can be reached, that is an error while a client waits; otherwise the node tries again.
     pub(super) async fn request_certificate(
-        &self,
+        &mut self,
         joining: &PendingJoin,
         waits: bool,
     ) -> Result<(String, IssuedCertificate), SwarmError> {
@@ -38,8 +39,15 @@ impl MemberRun {
                     .err()
                     .and_then(BootstrapError::demanded_trial)
                 {
-                    self.try_tunnel(port).await?;
-                    answer = ask(addr, &token, availability, TunnelTrial::Passed(port)).await;
+                    answer = match self.try_tunnel(addr, &token, port).await {
+                        Ok(()) => ask(addr, &token, availability, TunnelTrial::Passed(port)).await,
+                        Err(TrialError::Manager(error)) => Err(error),
+                        Err(TrialError::Failed(cause)) => {
+                            return Err(SwarmError::Ended(format!(
+                                "this node has not joined, because the swarm is encrypted and {cause}"
+                            )));
+                        }
+                    };
                 }
                 match answer {
                     Ok(issued) => {
@@ -72,14 +80,20 @@ impl MemberRun {
         }
     }
 
-    async fn try_tunnel(&self, data_path_port: u16) -> Result<(), SwarmError> {
+    /// Opens a tunnel and closes it again, and then tests the path to the managers through the one at `addr`.
+    async fn try_tunnel(
+        &mut self,
+        addr: &str,
+        token: &JoinToken,
+        data_path_port: u16,
+    ) -> Result<(), TrialError> {
         let address = self.settings.overlay_addr();
-        let tried = self.config.host.try_tunnel(address, data_path_port).await;
-        tried.map_err(|error| {
-            SwarmError::Ended(format!(
-                "this node has not joined, because the swarm is encrypted and its tunnel cannot be opened: {error}"
-            ))
-        })
+        let opened = self.config.host.try_tunnel(address, data_path_port).await;
+        opened
+            .map_err(|error| TrialError::Failed(format!("its tunnel cannot be opened: {error}")))?;
+        self.settings.translated_manager =
+            path_trial::run(addr, token, address, data_path_port).await?;
+        Ok(())
     }
 }
 

@@ -42,6 +42,7 @@ mod member_state;
 mod membership;
 mod mount_checks;
 mod objects;
+mod path_trial;
 mod probe;
 mod problems;
 mod renew;

@@ -119,7 +119,8 @@ impl MemberRun {
             role = identity.role().as_str_name(),
             "node starts in its swarm"
         );
-        let remotes = Remotes::new(self.dir.peers()?);
+        let remotes =
+            Remotes::new(self.dir.peers()?).with_translated(self.settings.translated_manager);
         self.status.send_modify(|s| {
             s.identity = Some(identity.clone());
             s.remotes = remotes.peers();

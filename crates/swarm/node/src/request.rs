@@ -72,6 +72,7 @@ pub(super) fn init(config: &SwarmConfig, request: &InitRequest) -> Result<NewSwa
     let new_cluster = NewCluster {
         root_cert: ca.signing_ca_cert,
         root_key: ca.signing_ca_key,
+        is_encrypted: !skep_objects::encryption::is_plain_text_chosen(&spec),
         spec,
         default_address_pool: pools,
         subnet_size: request.subnet_size,

@@ -62,6 +62,9 @@ pub struct Settings {
     /// Set until this node's first manager has run: the address at which it joins the quorum.
     #[serde(default)]
     pub manager_join_addr: Option<String>,
+    /// The address at which this node has joined, if it reaches no manager at an advertised one: a cloud translates it.
+    #[serde(default)]
+    pub translated_manager: Option<SocketAddr>,
     /// The swarm that this node creates is not complete, and no other node knows it.
     #[serde(default)]
     pub is_founding: bool,
@@ -80,6 +83,7 @@ impl Settings {
             known_addresses: BTreeSet::new(),
             joining: None,
             manager_join_addr: None,
+            translated_manager: None,
             is_founding: false,
         }
     }
@@ -221,6 +225,7 @@ mod tests {
                 availability: 0,
             }),
             manager_join_addr: None,
+            translated_manager: None,
             is_founding: false,
         };
         dir.save_settings(&settings).unwrap();

@@ -40,8 +40,8 @@ mod status;
 pub use authorize::{AuthorizeLayer, Caller, ClusterTrust, caller_of};
 pub use blocking_link::BlockingLink;
 pub use bootstrap::{
-    BootstrapError, IssuedCertificate, TunnelTrial, fetch_root, fetch_unlock_key, refresh_root,
-    renew_certificate, request_certificate, request_certificate_after,
+    BootstrapError, IssuedCertificate, TunnelTrial, Visits, fetch_root, fetch_unlock_key,
+    refresh_root, renew_certificate, request_certificate, request_certificate_after,
 };
 pub use cfssl::{CfsslError, SignRequest, reach_external_ca, sign_by_external_ca};
 pub use client::{

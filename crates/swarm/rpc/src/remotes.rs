@@ -1,7 +1,9 @@
 //! The managers that a node knows. Each has a weight that depends on how well it responds.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::{Mutex, MutexGuard};
 use skep_objects::swarmkit::Peer;
@@ -17,6 +19,9 @@ const MIN_SHARE: f64 = 0.001;
 pub struct Remotes {
     inner: Arc<Mutex<BTreeMap<String, Remote>>>,
     changed: Arc<watch::Sender<u64>>,
+    translated: Option<SocketAddr>,
+    /// Whether the last call that has failed went to `translated`.
+    has_translated_failed: Arc<AtomicBool>,
 }
 
 #[derive(Clone, Debug)]
@@ -31,9 +36,22 @@ impl Remotes {
         let remotes = Self {
             inner: Arc::default(),
             changed: Arc::new(watch::Sender::new(0)),
+            translated: None,
+            has_translated_failed: Arc::default(),
         };
         remotes.replace(peers.into_iter().map(|peer| (peer, 0)));
         remotes
+    }
+
+    /// Adds the address at which a router leads to a manager whose advertised address this node does not reach.
+    #[must_use]
+    pub fn with_translated(self, translated: Option<SocketAddr>) -> Self {
+        Self { translated, ..self }
+    }
+
+    /// That address.
+    pub fn translated(&self) -> Option<SocketAddr> {
+        self.translated
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Remote>> {
@@ -89,8 +107,16 @@ impl Remotes {
             .collect()
     }
 
-    /// Selects a random manager by weight. Excluded addresses are used only if there is no other.
+    /// Selects the translated address unless it has just failed, or a random manager by weight. Excluded addresses are used only if there is no other.
     pub fn pick(&self, excluded: &[&str]) -> Option<Peer> {
+        let translated = self
+            .translated
+            .filter(|_| !self.has_translated_failed.load(Ordering::Relaxed));
+        let translated = translated.map(|addr| addr.to_string());
+        if let Some(addr) = translated.filter(|addr| !excluded.contains(&addr.as_str())) {
+            let node_id = String::new();
+            return Some(Peer { node_id, addr });
+        }
         let lock = self.lock();
         let draw = |candidates: Vec<(&String, &Remote)>| {
             let weight = |r: &Remote| r.weight.max(0.0) + MIN_SHARE;
@@ -120,6 +146,9 @@ impl Remotes {
 
     /// Records a failed call.
     pub fn failed(&self, addr: &str) {
+        let is_translated = self.translated.is_some_and(|it| it.to_string() == addr);
+        self.has_translated_failed
+            .store(is_translated, Ordering::Relaxed);
         self.observe(addr, -WEIGHT_STEP);
     }
 

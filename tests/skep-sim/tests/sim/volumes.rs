@@ -27,7 +27,11 @@ fn database(volumes: &[&str]) -> ServiceSpec {
         };
         mount.volume_options.get_or_insert_default().driver_config = Some(Driver {
             name: DRIVER.to_owned(),
-            options: [("copies".into(), "2".into())].into(),
+            options: [
+                ("copies".into(), "2".into()),
+                ("sync".into(), "false".into()),
+            ]
+            .into(),
         });
         container_of(&mut spec).mounts.push(mount);
     }

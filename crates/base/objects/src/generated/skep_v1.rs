@@ -762,6 +762,29 @@ pub struct TunnelPeer {
     pub node_addr: ::prost::alloc::string::String,
     #[prost(bool, tag = "6")]
     pub is_down: bool,
+    /// The port of its tunnel; 0 for the one after the data path port.
+    #[prost(uint32, tag = "7")]
+    pub port: u32,
+}
+/// A host that tests its path to the managers before it joins. Their tunnels answer its handshakes, and pass none of its packets.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TunnelGuest {
+    /// A key that it uses only for this test.
+    #[prost(bytes = "vec", tag = "1")]
+    pub public_key: ::prost::alloc::vec::Vec<u8>,
+    /// The address of its data path.
+    #[prost(string, tag = "2")]
+    pub address: ::prost::alloc::string::String,
+}
+/// The port that a node has chosen for its tunnel.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TunnelPort {
+    /// 0 for the one after the data path port.
+    #[prost(uint32, tag = "1")]
+    pub number: u32,
+    /// No greeting of another node has arrived on any port.
+    #[prost(bool, tag = "2")]
+    pub is_closed: bool,
 }
 /// The settings that all nodes get.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -771,7 +794,7 @@ pub struct TunnelSettings {
     /// The largest packet that fits all paths inside the tunnel.
     #[prost(uint32, tag = "2")]
     pub mtu: u32,
-    /// The swarm's data path port. The tunnel has the next one.
+    /// The swarm's data path port. A tunnel has the next one, unless its node has chosen another.
     #[prost(uint32, tag = "3")]
     pub data_path_port: u32,
     /// Counts the steps of all switches. A node reports the last one that it has applied.
@@ -780,6 +803,9 @@ pub struct TunnelSettings {
     /// The nodes are to test their paths outside the tunnel.
     #[prost(bool, tag = "5")]
     pub tests_plain_paths: bool,
+    /// The managers keep no key on disk in plain text.
+    #[prost(bool, tag = "6")]
+    pub has_autolock: bool,
 }
 /// All that a node needs to set up its tunnel. It keeps this on disk.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -798,6 +824,13 @@ pub struct TunnelPlan {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
+    #[prost(message, optional, tag = "4")]
+    pub port: ::core::option::Option<TunnelPort>,
+    #[prost(message, repeated, tag = "5")]
+    pub guests: ::prost::alloc::vec::Vec<TunnelGuest>,
+    /// This node's key is stored with the plan, so that the others still know it after a reboot.
+    #[prost(bool, tag = "6")]
+    pub stores_key: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TunnelUpdate {
@@ -816,6 +849,12 @@ pub struct TunnelUpdate {
     /// When it changes, the node tests all its paths and reports them.
     #[prost(uint64, tag = "5")]
     pub check: u64,
+    /// All of them; only managers get any.
+    #[prost(message, repeated, tag = "6")]
+    pub guests: ::prost::alloc::vec::Vec<TunnelGuest>,
+    /// The addresses of the nodes that seek a port, and that this node is to greet.
+    #[prost(string, repeated, tag = "7")]
+    pub seekers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// The path from a node to another one.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -906,6 +945,11 @@ pub struct TunnelReport {
     /// Set when the node has tested its paths outside the tunnel in this step.
     #[prost(message, optional, tag = "10")]
     pub plain_paths: ::core::option::Option<PlainPathResults>,
+    #[prost(message, optional, tag = "11")]
+    pub port: ::core::option::Option<TunnelPort>,
+    /// It listens for greetings, to find a port that its firewall lets in.
+    #[prost(bool, tag = "12")]
+    pub seeks_port: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PlainPathResults {
@@ -920,6 +964,33 @@ pub struct PlainPathResults {
 pub struct SwitchEncryptionRequest {
     #[prost(bool, tag = "1")]
     pub enabled: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct VisitRequest {
+    /// A join token.
+    #[prost(string, tag = "1")]
+    pub token: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub guest: ::core::option::Option<TunnelGuest>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct VisitResponse {
+    /// Those that are ready.
+    #[prost(message, repeated, tag = "1")]
+    pub managers: ::prost::alloc::vec::Vec<VisitedManager>,
+    /// Where the request came from, as ADDRESS:PORT.
+    #[prost(string, tag = "2")]
+    pub seen_endpoint: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct VisitedManager {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub peer: ::core::option::Option<TunnelPeer>,
+    /// Why its tunnel could not be set up.
+    #[prost(string, tag = "3")]
+    pub error: ::prost::alloc::string::String,
 }
 /// How a node uses the tunnel. Nodes in neighbouring modes lose no packets between them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]

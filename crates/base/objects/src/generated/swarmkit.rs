@@ -1863,7 +1863,7 @@ pub enum ProjectFilesState {
     AsDeployed = 0,
     /// The node has kept other files.
     Kept = 1,
-    /// Both a container and the user have changed a file since a rollback, and the user has to merge them.
+    /// Both a container and the user have changed a file, and the user has to merge them.
     Conflict = 2,
 }
 impl ProjectFilesState {

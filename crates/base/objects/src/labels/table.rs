@@ -56,6 +56,10 @@ table! {
         KEEP_DIGESTS_LABEL = "skep.keep-digests", [Swarm], boolean, "keep-digests", "",
             "`false` makes `service update --force` take the newest image of a registry's tag. By default it keeps the digest, as Docker does";
     }
+    "Encryption", "encryption.md" {
+        ENCRYPT_LABEL = "skep.encrypt", [Swarm], boolean, "", "",
+            "`false` keeps the leader from turning encryption on. `--encrypt=false` sets it, and also turns encryption off";
+    }
     "Placement", "services.md" {
         STRATEGY_LABEL = "skep.placement.strategy", [Service, Swarm], strategy, "placement-strategy", "",
             "`spread`, `binpack` or `random`. The swarm's is the default for all services";
@@ -208,6 +212,8 @@ table! {
             "A command to run in the container before each backup";
         BACKUP_AFTER_LABEL = "skep.backup.after", [Volume], any, "", "",
             "A command to run in the container after each backup";
+        BACKUP_LIVE_LABEL = "skep.backup.live", [Volume], boolean, "", "",
+            "`true` copies files while they change: nothing is paused, and the backup need not be of one instant";
         BACKUP_DUMP_LABEL = "skep.backup.dump", [Volume], any, "", "",
             "Back up a dump instead of the files: `postgres`, `mariadb`, `redis`, `sqlite`, or a command that writes one";
         BACKUP_LOAD_LABEL = "skep.backup.load", [Volume], any, "", "",
@@ -284,6 +290,8 @@ table! {
             "The hash of the files and settings from which a stack that follows Git has built its images";
         ADOPT_DRAINED_LABEL = "skep.adopt.drained", [Node], any, "", "",
             "`skep adopt` has drained the node, and will activate it again";
+        ADOPT_PENDING_LABEL = "skep.adopt.pending", [Engine], any, "", "",
+            "`true` while `skep adopt --undo` can return the host to Docker";
         ADOPT_REPLICAS_LABEL = "skep.adopt.replicas", [Service], any, "", "",
             "`skep adopt` has added replicas, and will remove them again: `2+1`";
         ONE_OFF_LABEL = "skep.one-off", [Service], any, "", "", "The job is a one-off task or a pre-deploy hook of the service with this id";

@@ -61,7 +61,7 @@ pub struct MountFacts<'a> {
     pub is_written: bool,
     /// `skep.data` has it.
     pub is_listed: bool,
-    /// It has been the slot's data before.
+    /// It has been the slot's data before. For a host path: the slot has written to it, and it is not on a shared file system.
     pub is_claimed: bool,
     /// It is a named volume that only one node has at a host path. Any other node would create an empty one.
     pub is_only_copy: bool,
@@ -110,6 +110,14 @@ impl DataPolicy {
         !mount.readonly && self.replicas.is_some_and(is_own)
     }
 
+    /// Whether a host path in this mount becomes data by a write. Labels have decided about the others.
+    #[must_use]
+    pub fn watches_writes(&self, mount: &Mount) -> bool {
+        let is_decided =
+            self.is_exempt() || self.lists_nothing() || self.lost_after == Some(Duration::MAX);
+        self.is_only_writer(mount) && !is_decided
+    }
+
     #[must_use]
     pub fn lists(&self, source: &str) -> bool {
         self.listed.iter().flatten().any(|listed| listed == source)
@@ -138,7 +146,9 @@ impl DataPolicy {
                 MountKind::NotLocal
             }
             Storage::HostPath if self.lists_nothing() => MountKind::Preferred,
-            Storage::HostPath if is_never || mount.is_only_copy && is_data_volume => {
+            Storage::HostPath
+                if is_never || mount.is_claimed || mount.is_only_copy && is_data_volume =>
+            {
                 MountKind::Fixed
             }
             Storage::HostPath => MountKind::Preferred,
@@ -229,7 +239,10 @@ mod tests {
             ("data", "three never", Movable),
             ("data", "three", Preferred),
             ("data", "ro", Preferred),
-            ("/runner", "claimed", Preferred),
+            ("/srv/db", "", Preferred),
+            ("/srv/db", "claimed", Fixed),
+            ("/srv/db", "claimed ro", NotLocal),
+            ("/srv/db", "claimed empty-list", Preferred),
             ("/srv/db", "never empty-list", Preferred),
         ] {
             assert_eq!(kind(source, words), expected, "{source} {words}");

@@ -53,3 +53,10 @@ impl Storage {
         }
     }
 }
+
+/// Whether these are the options of a replicated volume, and do not say whether it is synchronous.
+#[must_use]
+pub fn leaves_sync_open(driver: &str, options: &BTreeMap<String, String>) -> bool {
+    let has_mode = options.contains_key("sync") || options.contains_key("every");
+    Storage::of_driver(driver, options) == Storage::Replicated && !has_mode
+}

@@ -216,6 +216,11 @@ impl Engine {
         self.lifecycle.kill(reference, signal).await
     }
 
+    /// Where a running container's cgroups are, for a process that pauses it briefly.
+    pub async fn cgroup_of(&self, reference: &str) -> Result<skep_runtime::cgroup::CgroupPaths> {
+        self.lifecycle.cgroup_of(reference).await
+    }
+
     /// Freezes all processes of a container.
     pub async fn pause(&self, reference: &str) -> Result<()> {
         self.lifecycle.pause(reference).await

@@ -257,7 +257,7 @@ impl ReplicatedVolume {
     pub(super) fn record(&self, assignment: &VolumeAssignment) -> VolumeRecord {
         VolumeRecord {
             labels: Some(assignment.labels.clone()),
-            options: Some(assignment.options.clone()),
+            options: Some(assignment.given_options()),
             copied: self.id.clone(),
             ..new_record(&self.name)
         }
@@ -266,7 +266,8 @@ impl ReplicatedVolume {
     fn update_record(&self, assignment: &VolumeAssignment) -> Result<()> {
         let mut known = self.volumes.known();
         let record = known.get_mut(&self.name).map(|it| &mut it.record);
-        let new = (Some(&assignment.options), Some(&assignment.labels));
+        let options = assignment.given_options();
+        let new = (Some(&options), Some(&assignment.labels));
         let Some(record) = record.filter(|it| (it.options.as_ref(), it.labels.as_ref()) != new)
         else {
             return Ok(());

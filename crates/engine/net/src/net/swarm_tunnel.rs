@@ -27,10 +27,12 @@ impl SwarmTunnel {
         let path = self.0.state().swarm.plan_path.clone();
         // It is applied even on a full disk, because a removed node must lose its access.
         let stored = tunnel_plan::store(&path, &plan);
+        let key = self.0.state().swarm.node_key();
+        let key_stored = tunnel_plan::store_key(&path, &plan, &key);
         let applied = self
             .0
             .change(|state| state.set_tunnel_plan(plan, is_repair));
-        NetError::collect([applied, stored])
+        NetError::collect([applied, stored, key_stored])
     }
 
     /// Opens the tunnel and closes it again, for a node that is about to join.

@@ -10,7 +10,9 @@ impl State {
     pub fn set_tunnel_plan(&mut self, plan: TunnelPlan, is_repair: bool) -> Result<(), NetError> {
         let mtu_before = self.swarm.swarm_mtu();
         let before = self.swarm.plan.take().unwrap_or_default();
-        let changes_networks = before.mode() != plan.mode() || before.relays != plan.relays;
+        let changes_networks = before.mode() != plan.mode()
+            || before.needs_tunnel() != plan.needs_tunnel()
+            || before.relays != plan.relays;
         self.swarm.plan = Some(plan);
         if !self.swarm.has_joined() {
             return Ok(());

@@ -114,7 +114,10 @@ impl SwarmNetworks {
             ipsec: KernelIpsec::default(),
             ipsec_keys: BTreeSet::new(),
             is_swept: false,
-            node_key: NodeKey::load_or_create(&key_path)?,
+            node_key: NodeKey::load_or_create(
+                &key_path,
+                &tunnel_plan::key_path(&config.tunnel_plan),
+            )?,
             key_path,
             pins: pins.to_owned(),
         })

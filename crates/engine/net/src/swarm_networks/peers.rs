@@ -76,13 +76,17 @@ impl SwarmNetworks {
     ) -> Result<(), NetError> {
         let node = self.tunnel_place()?;
         let mut start = self.tunnel_of(network_id)?;
+        let is_in_tunnel = way == Way::Tunnel || start.is_encrypted;
+        if is_in_tunnel && self.is_alone() {
+            return self.open_namespace(network_id)?.cut(way);
+        }
         // dockerd nodes and those without a key are not reached through the tunnel of an encrypted network.
         let nodes = start.is_encrypted.then(|| self.tunnel_nodes(&node.node_id));
         if let Some(nodes) = &nodes {
             let missing = self.missing_key(network_id, &node.node_id, nodes);
             self.warn(network_id, missing);
         }
-        if way == Way::Tunnel || start.is_encrypted {
+        if is_in_tunnel {
             start = Tunnel {
                 mtu: start.mtu,
                 ..tunnel(&node, ETHERNET_MTU)
@@ -127,6 +131,9 @@ impl SwarmNetworks {
         local: IsLocal<'_>,
         addresses: &BTreeSet<IpAddr>,
     ) -> Result<(), NetError> {
+        if self.tunnel_mode() == TunnelMode::Only && self.is_alone() {
+            return Ok(());
+        }
         let (way, _) = tunnel_plan::ways(self.tunnel_mode());
         let overlay = self.overlays.get_mut(network_id);
         let overlay = overlay.filter(|overlay| !overlay.spec.encrypted);

@@ -24,7 +24,8 @@ impl SwarmNetworks {
             data_path_port,
         };
         let pin = self.pins.join(TUNNEL_PIN);
-        let opened = WireGuard::open(host, &self.tunnel_process, &self.node_key, &swarm, pin);
+        // Any port will do, because a node takes another one if the usual ones are taken.
+        let opened = WireGuard::open(host, &self.tunnel_process, &self.node_key, &swarm, 0, pin);
         let tried = opened.and_then(|tunnel| {
             self.wireguard
                 .insert(tunnel)

@@ -48,7 +48,7 @@ impl SwarmNetworks {
     pub fn sync_wireguard(&mut self, host: &mut HostNamespace) -> Result<(), NetError> {
         let swarm = self.tunnel_place()?;
         let setup = match self.active_plan() {
-            Some(plan) => tunnel_plan::setup(plan, &swarm.node_id, wireguard_port(&swarm)),
+            Some(plan) => tunnel_plan::setup(plan, &swarm.node_id, swarm.data_path_port),
             None => {
                 let nodes = self.tunnel_nodes(&swarm.node_id).into_iter();
                 TunnelSetup {
@@ -59,15 +59,26 @@ impl SwarmNetworks {
                 }
             }
         };
+        let port = match self.active_plan() {
+            Some(plan) => plan.own_port(swarm.data_path_port),
+            None => wireguard_port(&swarm),
+        };
         let open = self.wireguard.take();
         if open.as_ref().is_some_and(WireGuard::is_lost) {
             tracing::warn!("the tunnel process has ended or does not respond; replacing it");
         }
-        let wireguard = match open.filter(|open| open.serves(&swarm)) {
+        let wireguard = match open.filter(|open| open.serves(&swarm, port)) {
             Some(wireguard) => wireguard,
             None => {
                 let pin = self.pins.join(TUNNEL_PIN);
-                WireGuard::open(host, &self.tunnel_process, &self.node_key, &swarm, pin)?
+                WireGuard::open(
+                    host,
+                    &self.tunnel_process,
+                    &self.node_key,
+                    &swarm,
+                    port,
+                    pin,
+                )?
             }
         };
         let wireguard = self.wireguard.insert(wireguard);
@@ -86,18 +97,25 @@ impl SwarmNetworks {
         self.sync_wireguard(host)
     }
 
-    /// Whether the swarm or a network in the kernel is encrypted.
+    /// Whether the swarm is encrypted and has other nodes, or else a network in the kernel is encrypted.
     pub fn needs_tunnel(&self) -> bool {
         let mut overlays = self.overlays.values();
-        self.active_plan().is_some()
-            || overlays.any(|overlay| overlay.spec.encrypted && overlay.namespace.is_some())
+        match self.active_plan() {
+            Some(plan) => plan.needs_tunnel(),
+            None => overlays.any(|overlay| overlay.spec.encrypted && overlay.namespace.is_some()),
+        }
+    }
+
+    /// Whether this node knows no other node of its encrypted swarm, and so has no tunnel.
+    pub(super) fn is_alone(&self) -> bool {
+        self.active_plan().is_some_and(|plan| !plan.needs_tunnel())
     }
 
     /// Whether the tunnel is needed, and could not be set up or has lost its process.
     pub fn is_tunnel_broken(&self) -> bool {
         match &self.wireguard {
             Some(wireguard) => wireguard.is_lost() || !wireguard.is_configured(),
-            None => self.spec.is_some() && self.active_plan().is_some(),
+            None => self.spec.is_some() && self.active_plan().is_some_and(TunnelPlan::needs_tunnel),
         }
     }
 
@@ -124,14 +142,17 @@ impl SwarmNetworks {
 
     /// Forgets the plan, and removes the tunnel, also one that this daemon has not taken over.
     pub fn forget_tunnel(&mut self) -> Result<(), NetError> {
-        self.plan = None;
-        let removed = skep_files::ignore_not_found(std::fs::remove_file(&self.plan_path));
+        // The swarm that it leaves may still list the old key, and this host may join it again.
+        let renewed = match self.plan.take() {
+            Some(_) => NodeKey::create(&self.key_path).map(|key| self.node_key = key),
+            None => Ok(()),
+        };
+        let removed = tunnel_plan::remove(&self.plan_path);
         let closed = self.close_wireguard_if_unused();
         self.sweep_wireguard();
         NetError::collect([
-            removed.map_err(|error| {
-                skep_files::FileError::on("remove", &self.plan_path)(error).into()
-            }),
+            renewed,
+            removed,
             closed,
             skep_netlink::Netns::unpin(&self.pins.join(TUNNEL_PIN)).map_err(NetError::from),
         ])
@@ -152,6 +173,10 @@ impl SwarmNetworks {
             Some((node.node_id.clone(), peer))
         });
         known.collect()
+    }
+
+    pub fn node_key(&self) -> NodeKey {
+        self.node_key.clone()
     }
 
     /// This node's public key, for `NodeEndpoint.wireguard_public_key`.

@@ -55,6 +55,11 @@ pub(super) fn is_frozen(paths: &CgroupPaths) -> bool {
     }
 }
 
+pub(super) fn stays_frozen(paths: &CgroupPaths) -> bool {
+    // Twice, because the pause of a backup is as long as one wait.
+    (0..2).all(|_| !poll_until(|| Ok(!is_frozen(paths))).unwrap_or(false))
+}
+
 enum FreezerDir<'a> {
     V1(&'a Path),
     V2(&'a Path),

@@ -60,7 +60,7 @@ pub enum CgroupError {
 
 /// Takes a process out of the daemon's cgroups, so that it is not killed or frozen with them. It stays where the kernel
 /// refuses that, as in a cgroup namespace.
-pub(crate) fn move_to_root(pid: u32) {
+pub fn move_to_root(pid: u32) {
     if let Ok(root) = layout::Layout::of_host().and_then(|it| it.paths_for(Path::new("/"))) {
         for dir in root.directories() {
             let _ = std::fs::write(dir.join("cgroup.procs"), pid.to_string());
@@ -190,6 +190,11 @@ impl Cgroup {
 
     pub fn thaw(&self) -> Result<(), CgroupError> {
         freezer::thaw(&self.paths)
+    }
+
+    /// Whether it stays frozen for longer than a backup pauses a container. Blocks until that is known.
+    pub fn stays_frozen(&self) -> bool {
+        freezer::stays_frozen(&self.paths)
     }
 
     pub fn is_frozen(&self) -> bool {

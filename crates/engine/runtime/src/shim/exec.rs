@@ -42,7 +42,8 @@ impl Server {
         if self.processes.contains_key(&key) || self.pending.iter().any(|p| p.id == exec.id) {
             return Err(conflict("an exec with this id exists"));
         }
-        if self.cgroup.is_frozen() {
+        // A health check must not fail because of a backup.
+        if self.cgroup.stays_frozen() {
             return Err(conflict("the container is paused"));
         }
         let internal = |e: std::io::Error| Refusal {

@@ -2,9 +2,11 @@
 
 use std::ffi::CString;
 use std::io;
-use std::os::fd::{AsRawFd, BorrowedFd};
+use std::os::fd::{AsFd as _, AsRawFd, BorrowedFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
+
+use rustix::mount::OpenTreeFlags;
 
 /// The kernel's `struct mount_attr`.
 #[repr(C)]
@@ -85,4 +87,16 @@ pub(crate) fn mount(
         .into(),
     )
     .map(drop)
+}
+
+/// A detached read-only mount of a file or directory, without what is mounted in it now or later.
+///
+/// # Errors
+/// The path is missing, or the caller may not mount.
+pub fn read_only_mount(path: &Path) -> io::Result<OwnedFd> {
+    let flags = OpenTreeFlags::OPEN_TREE_CLONE | OpenTreeFlags::OPEN_TREE_CLOEXEC;
+    let tree = rustix::mount::open_tree(rustix::fs::CWD, path, flags)?;
+    let read_only = attributes(libc::MOUNT_ATTR_RDONLY, 0, libc::MS_PRIVATE);
+    set_attributes(tree.as_fd(), false, &read_only)?;
+    Ok(tree)
 }

@@ -27,7 +27,7 @@ pub const COMMANDS: &[Command] = &[Command {
     about: "Migrate this host from Docker: images, containers, volumes, networks",
     arity: Arity::None,
     stops_at_argument: false,
-    flags: "--accept\n--docker-host string=unix:///var/run/docker.sock\n--dry-run\n--finish\n-f, --force\n--swarm\n--undo",
+    flags: "--accept\n--accept-loss list\n--docker-host string=unix:///var/run/docker.sock\n--dry-run\n--finish\n-f, --force\n--swarm\n--undo",
     run: |context, matches| Box::pin(run(context, matches)),
 }];
 
@@ -51,6 +51,7 @@ async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
     let address = matches.text("docker-host").to_owned();
     let (client, runtime) = (context.client.another(), Handle::current());
     let force = matches.flag("force");
+    let losses = matches.list("accept-loss").to_vec();
     // The migration blocks on files and processes.
     let done = skep_async::spawn_blocking(move || {
         let skep = Api::new(client, runtime.clone());
@@ -67,9 +68,9 @@ async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
             let dockerd = discovery::dockerd(&address, runtime.clone());
             let engine = if is_migrated { &skep } else { &dockerd };
             if dry_run {
-                fleet::survey_others(engine, report)?;
+                fleet::survey_others(engine, &losses, report)?;
             } else {
-                let differences = fleet::migrate_others(engine, &root, report)?;
+                let differences = fleet::migrate_others(engine, &root, &losses, report)?;
                 if !differences.is_empty() {
                     show_differences(&differences);
                     return refuse(
@@ -84,8 +85,8 @@ async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
         }
         match (dry_run, undo, finish) {
             (_, true, _) => roll_back(migration, &skep, runtime, force),
-            (_, _, true) => end(migration, &skep, runtime, force),
-            _ => adopt(migration, &skep, root, &address, runtime, dry_run),
+            (_, _, true) => end(migration, &skep, runtime, force, &losses),
+            _ => adopt(migration, &skep, root, &address, runtime, dry_run, &losses),
         }
     });
     let done = done
@@ -115,6 +116,7 @@ fn adopt(
     address: &str,
     runtime: Handle,
     dry_run: bool,
+    losses: &[String],
 ) -> Result<()> {
     let dockerd = discovery::dockerd(address, runtime.clone());
     let was_interrupted = known.is_some();
@@ -146,6 +148,7 @@ fn adopt(
     let mut findings = Parts::new(report).survey(&host)?;
     findings.extend(settings::survey(&mut migration, &host.dockerd, skep)?);
     findings.extend(discovery::start_by_others(&migration.dockerd));
+    findings.iter_mut().for_each(|it| it.accept_loss(losses));
     show(&findings);
     let is_blocked = migrate::is_blocked(&findings);
     if dry_run && !is_blocked {
@@ -200,7 +203,13 @@ fn roll_back(migration: Option<Migration>, skep: &Api, runtime: Handle, force: b
     Ok(())
 }
 
-fn end(migration: Option<Migration>, skep: &Api, runtime: Handle, force: bool) -> Result<()> {
+fn end(
+    migration: Option<Migration>,
+    skep: &Api,
+    runtime: Handle,
+    force: bool,
+    losses: &[String],
+) -> Result<()> {
     // An interrupted `--finish` is resumed.
     let Some(mut migration) = migration.filter(|migration| migration.stage != Stage::Begun) else {
         return refuse("There is no migration to finish");
@@ -210,11 +219,13 @@ fn end(migration: Option<Migration>, skep: &Api, runtime: Handle, force: bool) -
     }
     let host = migration.host(discovery::dockerd(&migration.docker_host, runtime));
     let (stayed, _) = left_behind(&host)?;
-    if !stayed.is_empty() {
-        println!(
-            "These containers were not migrated and will be removed with Docker's data: {}.",
-            stayed.join(", ")
-        );
+    if stayed.iter().any(|name| !losses.contains(name)) {
+        return refuse(&format!(
+            "These containers were not migrated, and their files would be removed with Docker's data: {}. \
+             To accept that, add --accept-loss {}",
+            stayed.join(", "),
+            stayed.join(" --accept-loss ")
+        ));
     }
     for difference in skep.wait(check::open_differences(migration.skep.clone())) {
         println!("A difference from the migration is still there: {difference}.");

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 
 use skep_files::FileError;
 
+use crate::backup_mount;
 use crate::error::Result;
 use crate::host::adoption;
 use crate::layout::{self, Origin};
@@ -61,6 +62,7 @@ impl DockerPaths {
             let is_an_engines = |name: &OsString| {
                 layout::origin(&Path::new(folder).join(name)) == Origin::Dockerd
                     || name == step::ASIDE
+                    || name == backup_mount::FOLDER
                     || step::leads_to(&old.join(name), &new.join(name))
                     || folder == "volumes" && old.join(name).join("_data").exists()
             };
@@ -86,7 +88,20 @@ impl DockerPaths {
         Ok(())
     }
 
-    /// The same for one entry of `volumes` or `containers`. Nothing that exists is replaced.
+    /// Makes a backup of Docker's `volumes` contain the data, though it does not follow the links.
+    pub fn mount_for_backups(&self) -> Result<()> {
+        let volumes = self.skep.join("volumes");
+        match step::is_present(&volumes)? {
+            true => backup_mount::ensure(&self.docker.join("volumes"), &volumes),
+            false => Ok(()),
+        }
+    }
+
+    pub fn unmount(&self) -> Result<()> {
+        backup_mount::remove(&self.docker.join("volumes"))
+    }
+
+    /// Creates or removes the link of one entry of `volumes` or `containers`. Nothing that exists is replaced.
     pub fn update(&self, folder: &str, name: &OsStr) -> Result<()> {
         if Path::new(name).file_name() != Some(name) || name.as_encoded_bytes().starts_with(b".") {
             return Ok(());
@@ -103,8 +118,9 @@ impl DockerPaths {
         }
     }
 
-    /// Removes all links, before dockerd gets its data back.
+    /// Removes all links and the mount, before dockerd gets its data back.
     pub(crate) fn unlink_all(&self) -> Result<()> {
+        self.unmount()?;
         for folder in FOLDERS {
             for name in names(&self.docker.join(folder))? {
                 let (old, new) = self.link(folder, &name);

@@ -24,6 +24,8 @@ pub struct Finding {
     pub copied_bytes: u64,
     /// What will no longer hold afterwards. The check does not count it as a difference.
     pub announced: Vec<Fact>,
+    /// The container or service whose data is lost.
+    pub loss_of: Option<String>,
 }
 
 impl Finding {
@@ -37,6 +39,30 @@ impl Finding {
 
     pub fn blocker(what: impl Into<String>, advice: impl Into<String>) -> Self {
         Self::new(Verdict::Blocker, what, advice)
+    }
+
+    /// The loss of an anonymous volume of a container or service. It blocks the migration until it is accepted.
+    pub fn lost_volume(kind: &str, name: &str, target: &str) -> Self {
+        let what = format!("{kind} {name} LOSES THE DATA in its anonymous volume at {target}.");
+        let advice = format!(
+            "Copy the data to a named volume first, or accept that with --accept-loss {name}"
+        );
+        Self {
+            loss_of: Some(name.to_owned()),
+            ..Self::blocker(what, advice)
+        }
+    }
+
+    /// Lets the migration go on, if this is the loss of data of one of these containers and services.
+    pub fn accept_loss(&mut self, names: &[String]) {
+        if self
+            .loss_of
+            .as_ref()
+            .is_some_and(|name| names.contains(name))
+        {
+            self.verdict = Verdict::Warning;
+            self.advice.clear();
+        }
     }
 
     #[must_use]
@@ -58,6 +84,7 @@ impl Finding {
             advice: advice.into(),
             copied_bytes: 0,
             announced: Vec::new(),
+            loss_of: None,
         }
     }
 }

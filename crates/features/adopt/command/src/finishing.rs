@@ -4,6 +4,7 @@ use std::path::Path;
 
 use crate::binds::Bind;
 use crate::cleanup::Cleanup;
+use crate::docker_paths::DockerPaths;
 use crate::error::Result;
 use crate::host::adoption;
 use crate::migration::{Migration, Stage};
@@ -18,6 +19,7 @@ pub(crate) fn finish(migration: &mut Migration, cleanup: &Cleanup) -> Result<()>
     // The migration of an earlier release has not recorded them.
     crate::step::perform(&migration.paths().record()?)?;
     migration.paths().update_all()?;
+    migration.paths().mount_for_backups()?;
     migration.preparation()?.close()?;
     tree::remove(&adoption(&migration.skep).join("copies"))
 }
@@ -84,6 +86,9 @@ pub(crate) fn purge_warning(
 
 /// Called when skep's packages are removed and its data is kept.
 pub fn prepare_package_removal(skep: &Path) -> Result<()> {
+    if let Some(paths) = DockerPaths::adopted(skep)? {
+        paths.unmount()?;
+    }
     let Some(migration) = Migration::load(skep)? else {
         return Ok(());
     };

@@ -25,6 +25,7 @@
 //! - [`fleet`]: the other hosts of a swarm, over SSH.
 //! - [`command`]: the command line; `output` prints its lists, and `lock` allows one run at a time.
 
+mod backup_mount;
 mod binds;
 pub mod bolt;
 pub mod check;
@@ -76,4 +77,5 @@ pub use command::COMMANDS;
 pub use docker_paths::DockerPaths;
 pub use finishing::prepare_package_removal;
 pub use migrate::recover;
+pub use migration::can_undo;
 pub use purge::purged_with_docker;

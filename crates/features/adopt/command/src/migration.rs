@@ -157,6 +157,15 @@ impl Migration {
     }
 }
 
+/// Whether the host with this data root can still return to Docker. A state that cannot be read counts as one that can.
+#[must_use]
+pub fn can_undo(skep: &Path) -> bool {
+    match Migration::load(skep) {
+        Ok(migration) => migration.is_some_and(|migration| migration.stage != Stage::Finished),
+        Err(_) => true,
+    }
+}
+
 fn path(skep: &Path) -> PathBuf {
     adoption(skep).join("move.json")
 }

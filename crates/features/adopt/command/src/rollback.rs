@@ -152,8 +152,8 @@ fn give_back(
     migration.skepd.run_with("--tear-down")?;
     if !migration.journal()?.is_empty() {
         report("Moving container data back to Docker");
-        mounts::release(&migration.docker)?;
         migration.paths().unlink_all()?;
+        mounts::release(&migration.docker)?;
         // Containers have run since the first check.
         check_steps(migration, host, rollback, false)?;
         let steps = plan(migration, host, rollback, parts)?;

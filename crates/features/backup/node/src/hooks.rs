@@ -94,6 +94,14 @@ impl Backups {
         Ok(users.find_map(|(container, can_write)| can_write.then_some(container)))
     }
 
+    /// The ids of all running containers that can write to a volume.
+    pub(super) async fn running_writers(&self, volume: &str) -> Result<Vec<String>> {
+        let users = self.users(volume, false).await?.into_iter();
+        Ok(users
+            .filter_map(|(container, can_write)| can_write.then_some(container.id))
+            .collect())
+    }
+
     /// The containers with a volume, and whether they can write to it: writers before readers, then running ones, the
     /// oldest first.
     async fn users(&self, volume: &str, all: bool) -> Result<Vec<(Writer, bool)>> {

@@ -14,6 +14,7 @@ mod last_mounts;
 mod load;
 mod make;
 mod managers;
+mod pause;
 mod policy;
 mod policy_labels;
 mod process;
@@ -56,6 +57,7 @@ use self::records::{Record, Records};
 
 pub use failure::{BackupFailure, Result};
 pub use host::{Answer, BackupConfig, BackupHost, LastBackup};
+pub use pause::{PAUSE_ROLE, pause_main};
 pub use process::{ROLE, main};
 pub use skep_agent::Executor;
 pub use swarm_state::{FetchedSwarm, SwarmHistory, SwarmState};
@@ -78,9 +80,9 @@ pub struct Made {
     pub is_first: bool,
     /// Names files that could not be read, with the reasons.
     missing: Option<String>,
-    /// Why its files may not be from one point in time, although the volume's driver promises that.
+    /// Why its files are not of one instant.
     inconsistency: Option<String>,
-    /// Names a file that was written to meanwhile.
+    /// What a backup of the swarm's images has left out.
     pub warning: Option<String>,
     /// The repository's id.
     pub repository: String,
@@ -116,6 +118,8 @@ struct Inner {
     waiting: Mutex<BTreeMap<String, Degradation>>,
     /// Volumes that are backed up or restored.
     busy: Mutex<BTreeMap<String, Timestamp>>,
+    /// Held during a pause of writers, because the end of one would also thaw the containers of another.
+    pause: Arc<tokio::sync::Mutex<()>>,
     /// Notified when volumes are no longer busy.
     unlocked: Notify,
     /// The backup policies from labels, by volume.
@@ -153,6 +157,7 @@ impl Backups {
             failures: Mutex::default(),
             waiting: Mutex::default(),
             busy: Mutex::default(),
+            pause: Arc::default(),
             unlocked: Notify::new(),
             policies: Mutex::default(),
             labels: Mutex::default(),

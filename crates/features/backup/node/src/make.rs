@@ -1,12 +1,12 @@
 //! Makes a backup of a volume and of those that belong with it, and records the results.
 
 use skep_image::Progress;
-use skep_restic::{Destination, NewBackup, Replicas, Retention, Timestamp};
+use skep_restic::{Consistency, Destination, NewBackup, Replicas, Retention, Timestamp};
 use tokio_util::sync::CancellationToken;
 
 use super::database::Database;
 use super::managers::Confirmation;
-use super::policy::BackupPolicy;
+use super::policy::{BackupPolicy, is_live};
 use super::records::Record;
 use super::source::Source;
 use super::{BackupFailure, Backups, Made, Result, Target, close};
@@ -65,6 +65,7 @@ impl Backups {
         let (labels, config) = (self.labels_of(volume).await, self.0.host.config());
         let policy = BackupPolicy::read(&labels, config.backup_to.as_deref());
         let policy = policy.unwrap_or_else(|| BackupPolicy {
+            is_live: is_live(&labels),
             database: Database::read(&labels),
             ..BackupPolicy::default()
         });
@@ -159,7 +160,6 @@ impl Backups {
         match made {
             Ok(made) => {
                 (record.failures, record.error) = (0, made.problem());
-                record.warning.clone_from(&made.warning);
                 record.backup = Some(made.backup.clone());
             }
             Err(error) => {
@@ -173,7 +173,7 @@ impl Backups {
             .set(&attempt.volume, if counts { record } else { before });
     }
 
-    /// Old backups are removed only if all volumes have a complete and consistent new one.
+    /// Old backups are removed only if all volumes have a complete new one. An inconsistent one replaces only its like.
     async fn run(
         &self,
         by: By,
@@ -194,7 +194,10 @@ impl Backups {
             .with_hooks(by, attempts, target, progress, cancelled)
             .await?;
         let is_current = self.confirm_all(by, attempts, &mut all).await;
-        let is_complete = is_current && all.iter().all(|made| made.problem().is_none());
+        let is_complete = is_current
+            && all
+                .iter()
+                .all(|made| made.missing.is_none() && made.retention_error.is_none());
         for (attempt, made) in attempts.iter_mut().zip(&mut all) {
             let (record, policy) = (&mut attempt.record, &attempt.policy);
             let retention = Retention {
@@ -323,6 +326,19 @@ impl Backups {
         cancelled: CancellationToken,
     ) -> Result<Vec<Made>> {
         let has_hook = attempts.iter().any(|it| !it.policy.before.is_empty());
+        // A pause brings each volume to an instant of its own.
+        let mut torn_group = None;
+        if let Source::Live {
+            failure: Some(why), ..
+        } = source
+            && attempts.len() > 1
+            && !has_hook
+            && self.container_of(&attempts[0].volume).await?.is_some()
+        {
+            torn_group = Some(format!(
+                "the backup is kept as inconsistent, because the volumes are in use and have no snapshot: {why}"
+            ));
+        }
         let mut all = Vec::new();
         for (number, attempt) in attempts.iter().enumerate() {
             let (volume, record) = (&attempt.volume, &attempt.record);
@@ -336,21 +352,14 @@ impl Backups {
                 repository: known.filter(|_| by == By::Schedule && attempt.expects_repository()),
                 snapshot: source.snapshot(),
                 is_manual: by == By::User,
+                consistency: torn_group
+                    .as_ref()
+                    .map_or(Consistency::Given, |_| Consistency::Lost),
                 ..NewBackup::default()
             };
-            let was_used = self.container_of(volume).await?.is_some();
             let stored = self.store(new, &attempt.policy, target, progress, cancelled.clone());
             let mut made = stored.await?;
-            if let Source::Live {
-                failure: Some(why), ..
-            } = source
-                && !has_hook
-                && (was_used || self.container_of(volume).await?.is_some())
-            {
-                made.inconsistency = Some(format!(
-                    "its files may be inconsistent, because the volume is in use and has no snapshot: {why}"
-                ));
-            }
+            made.inconsistency = made.inconsistency.or_else(|| torn_group.clone());
             all.push(made);
         }
         Ok(all)

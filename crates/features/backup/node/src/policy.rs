@@ -21,6 +21,8 @@ pub struct BackupPolicy {
     /// Commands for the shell of the container that has the volume.
     pub before: String,
     pub after: String,
+    /// Files are stored as they change, without a pause.
+    pub is_live: bool,
     pub(crate) database: Database,
     /// The credentials are in a swarm secret.
     pub has_secret: bool,
@@ -45,6 +47,7 @@ impl BackupPolicy {
             keep: part(BACKUP_KEEP_LABEL),
             before: part(BACKUP_BEFORE_LABEL),
             after: part(BACKUP_AFTER_LABEL),
+            is_live: is_live(labels),
             database: Database::read(labels),
             has_secret: !part(skep_objects::BACKUP_SECRET_LABEL).is_empty(),
             schedule,
@@ -83,6 +86,12 @@ impl BackupPolicy {
         let schedule = self.schedule.parse::<Schedule>();
         schedule.map_err(|error| error.to_string())
     }
+}
+
+/// It also applies to a volume without a schedule.
+pub(super) fn is_live(labels: &Labels) -> bool {
+    let value = labels.get(skep_objects::BACKUP_LIVE_LABEL);
+    value.is_some_and(|value| skep_objects::go_bool::parse(value.trim()) == Some(true))
 }
 
 #[cfg(test)]

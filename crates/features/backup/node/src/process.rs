@@ -2,10 +2,10 @@
 
 use std::process::ExitCode;
 
-use skep_restic::{DumpWriter, Event, Job, Outcome, Running};
+use skep_restic::{DumpWriter, Event, Job, Outcome, Pause, Running};
 use tokio_util::sync::CancellationToken;
 
-use super::{BackupFailure, Result};
+use super::{BackupFailure, Backups, Result};
 
 /// The subcommand that starts the worker.
 pub const ROLE: &str = "backup-worker";
@@ -22,8 +22,19 @@ pub(super) async fn run(
     status: &skep_image::Progress,
     cancelled: CancellationToken,
 ) -> Result<Outcome> {
+    run_with_pause(job, None, progress, status, cancelled).await
+}
+
+/// The same for a backup that may ask to pause the writers of this volume.
+pub(super) async fn run_with_pause(
+    job: Job,
+    volume: Option<(&Backups, &str)>,
+    progress: impl Fn(u64, u64),
+    status: &skep_image::Progress,
+    cancelled: CancellationToken,
+) -> Result<Outcome> {
     let mut running = start(job).await?;
-    let ended = cancelled.run_until_cancelled(outcome(&mut running, progress, status));
+    let ended = cancelled.run_until_cancelled(outcome(&mut running, volume, progress, status));
     let ended = ended.await;
     running.end().await;
     ended.unwrap_or(Err(BackupFailure::Cancelled))
@@ -45,7 +56,7 @@ pub(super) async fn run_with_dump(
         let _ = writer.finish().await;
         Ok(())
     };
-    let both = async { tokio::try_join!(outcome(&mut running, progress, status), written) };
+    let both = async { tokio::try_join!(outcome(&mut running, None, progress, status), written) };
     let ended = cancelled.run_until_cancelled(both).await;
     drop(writer);
     running.end().await;
@@ -60,15 +71,34 @@ async fn start(job: Job) -> Result<Running> {
 
 async fn outcome(
     running: &mut Running,
+    volume: Option<(&Backups, &str)>,
     progress: impl Fn(u64, u64),
     status: &skep_image::Progress,
 ) -> Result<Outcome> {
+    let mut paused = None;
     loop {
         match running.next().await {
             Event::Progress { files, bytes } => progress(files, bytes),
             Event::Waiting(owner) => status.status(format!(
                 "Waiting for the repository, which is locked by {owner}"
             )),
+            Event::Pause(Pause::Begin) => {
+                if let Some((backups, volume)) = volume {
+                    match backups.pause_writers(volume).await {
+                        Ok(writers) => paused = Some(writers),
+                        Err(error) => status
+                            .status(format!("The writers of {volume} were not paused: {error}")),
+                    }
+                }
+                running.answer(paused.is_some()).await;
+            }
+            Event::Pause(Pause::End) => {
+                let has_lasted = match paused.take() {
+                    Some(writers) => writers.resume().await,
+                    None => false,
+                };
+                running.answer(has_lasted).await;
+            }
             Event::Done(outcome) => return Ok(*outcome),
             Event::Failed { kind, message } => {
                 return Err(BackupFailure::Job { kind, message });

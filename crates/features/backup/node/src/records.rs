@@ -55,9 +55,6 @@ pub struct Record {
     pub begun: Option<Timestamp>,
     /// Why the last attempt failed or is incomplete.
     pub error: Option<String>,
-    /// Why the files of the last backup may not be from one point in time.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub warning: Option<String>,
     /// The number of failures since the last success.
     pub failures: u32,
     /// The last backup that was created.

@@ -277,9 +277,6 @@ impl Backups {
         }
         match made {
             Ok(made) => match made.missing.or(made.inconsistency) {
-                None if made.warning.is_some() => {
-                    tracing::warn!(volume.name = %volume, "volume backup completed, but files were written to meanwhile");
-                }
                 None => tracing::info!(volume.name = %volume, "volume backup completed"),
                 Some(missing) => {
                     tracing::error!(volume.name = %volume, error = %missing, "volume backup failed for some files");

@@ -22,9 +22,6 @@ struct Status {
     /// Why the last one failed, or there will be none.
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<String>,
-    /// Why the files of the last one may not fit together.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    warning: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     last_test: Option<RestoreTest>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -73,7 +70,6 @@ impl Backups {
             },
             schedule: policy.schedule,
             keep: policy.keep,
-            warning: record.warning,
             last_test: record.test,
             last_try: record.begun,
             last: record.backup,

@@ -3,7 +3,8 @@
 use skep_engine::volume::DRIVER;
 use skep_image::Progress;
 use skep_objects::api::volume::Volume;
-use skep_restic::{Dump, DumpWriter, NewBackup, Outcome, Task};
+use skep_objects::{BACKUP_DUMP_LABEL, BACKUP_LIVE_LABEL};
+use skep_restic::{Consistency, Dump, DumpWriter, MAX_PAUSE, NewBackup, Outcome, Task};
 use tokio_util::sync::CancellationToken;
 
 use super::command::{Exec, Writer, keep_tail, with_timeout};
@@ -39,10 +40,15 @@ impl Backups {
                 ));
             }
             // A hook is the user's own way to a consistent backup.
-            new.reports_changes =
-                writer.is_some() && new.snapshot.is_none() && policy.before.is_empty();
+            let is_given = new.snapshot.is_some() || policy.is_live || !policy.before.is_empty();
+            if new.consistency == Consistency::Given && !is_given {
+                new.consistency = Consistency::Instant;
+            }
             let job = self.job(target.clone(), Task::Backup(new));
-            return made_of(process::run(job, tell, progress, cancelled).await?);
+            let writers = Some((self, volume.as_str()));
+            return made_of(
+                process::run_with_pause(job, writers, tell, progress, cancelled).await?,
+            );
         };
         progress.status(format!("Dumping {volume} in {}", writer.name));
         new.dump = Some(Dump {
@@ -88,7 +94,7 @@ pub(super) fn made_of(outcome: Outcome) -> Result<Made> {
         backup,
         is_first,
         missing,
-        changed,
+        torn,
         missing_packs,
         earlier,
         repository,
@@ -99,21 +105,22 @@ pub(super) fn made_of(outcome: Outcome) -> Result<Made> {
     if missing_packs > 0 {
         tracing::warn!(volume.name = %backup.volume, "backup repository lacks pack files, restoring older backups may fail");
     }
-    let warning = changed.map(|file| {
+    let inconsistency = torn.map(|file| {
         format!(
-            "{file} was written to during the backup, so its files may not fit together. For a database, set the label \
-             skep.backup.dump"
+            "the backup is kept as inconsistent: {}{file} was written to, and a pause of {MAX_PAUSE:?} was not enough to \
+             catch up. For a database, set the label {BACKUP_DUMP_LABEL}. If such a backup will do, set {BACKUP_LIVE_LABEL}=true",
+            backup.volume
         )
     });
     Ok(Made {
         backup,
         is_first,
         missing,
-        warning,
+        warning: None,
         missing_packs,
         earlier,
         repository,
-        inconsistency: None,
+        inconsistency,
         retention_error: None,
     })
 }

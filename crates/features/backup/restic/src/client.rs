@@ -102,6 +102,15 @@ impl Running {
         }
     }
 
+    /// Tells the worker whether its request about a pause has succeeded.
+    pub async fn answer(&mut self, has_succeeded: bool) {
+        let frame = [&1_u32.to_le_bytes()[..], &[has_succeeded.into()]].concat();
+        if let Some(input) = &mut self.input {
+            // If the worker has exited, its last event says why.
+            let _ = input.write_all(&frame).await;
+        }
+    }
+
     /// Stops the worker. If a job is running, it releases its lock.
     pub async fn end(mut self) {
         self.input.take();

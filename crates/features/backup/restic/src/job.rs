@@ -10,6 +10,7 @@ use crate::check::{Checked, Subset, check};
 use crate::destination::{Credentials, Destination};
 use crate::error::{BackupError, FailureKind, Result};
 use crate::ids::IdMap;
+use crate::progress::Pause;
 use crate::repository::{Choice, Repository, Snapshot};
 use crate::retention::Retention;
 use crate::write::{NewBackup, Progress};
@@ -68,6 +69,8 @@ pub enum Event {
     },
     /// The job waits for the exclusive lock of this process.
     Waiting(String),
+    /// The job waits for [`crate::Running::answer`].
+    Pause(Pause),
     /// The last event of a successful job.
     Done(Box<Outcome>),
     /// The last event of a failed job.
@@ -86,8 +89,8 @@ pub enum Outcome {
         is_first: bool,
         /// Names files that could not be read, with the reasons.
         missing: Option<String>,
-        /// A file that was written to during the backup.
-        changed: Option<String>,
+        /// If the backup is not of one instant: a file that was written to meanwhile.
+        torn: Option<String>,
         /// How many packs the index names that the repository lacks. Older backups may need them.
         missing_packs: usize,
         /// The ids of the snapshots that were listed when the backup began. A prune checks its own listing against them.
@@ -127,6 +130,9 @@ pub struct Backup {
     /// It lacks files that could not be read.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub incomplete: bool,
+    /// Its files are not of one instant.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub inconsistent: bool,
     /// Its snapshot cannot be read, so only its id is known.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub damaged: bool,
@@ -155,6 +161,7 @@ impl Backup {
             size: summary.total_bytes_processed,
             added: summary.data_added_packed,
             incomplete: snapshot.is_incomplete(),
+            inconsistent: snapshot.is_inconsistent(),
             damaged: false,
             image_size: snapshot.image_size().map(str::to_owned),
             identity: snapshot.identity().map(str::to_owned),
@@ -164,7 +171,7 @@ impl Backup {
 }
 
 impl Job {
-    /// Runs the job. Only a backup with a dump reads `input`. Blocks.
+    /// Runs the job. Only a backup reads `input`: its dump, or the answers about a pause. Blocks.
     pub(crate) fn run(&self, input: &mut dyn Read, progress: &Progress) -> Result<Outcome> {
         let destination = Destination::parse(&self.destination)?;
         match &self.task {
@@ -240,7 +247,7 @@ impl Job {
             repository: repository.id().to_string(),
             is_first,
             missing: made.missing,
-            changed: made.changed,
+            torn: made.torn,
             missing_packs: made.missing_packs,
             earlier: made.earlier,
         })

@@ -43,9 +43,10 @@ pub use format::reserved::{DUMP_FILE, RESERVED_NAMES};
 pub use format::timestamp::Timestamp;
 pub use ids::{IdMap, IdRange};
 pub use job::{Backup, Event, Job, Outcome, Task};
+pub use progress::Pause;
 pub use repository::{Choice, Replicas, VolumeSnapshot};
 pub use retention::Retention;
-pub use write::{Dump, NewBackup, Progress};
+pub use write::{Consistency, Dump, MAX_PAUSE, NewBackup, Progress};
 
 fn host_name() -> String {
     let name = rustix::system::uname();

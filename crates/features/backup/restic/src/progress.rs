@@ -1,8 +1,10 @@
 //! Progress and cancellation of a backup or restore.
 
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
 
 use crate::error::{BackupError, Result};
 
@@ -18,6 +20,17 @@ pub struct Progress {
     unread: Mutex<Unread>,
     /// The owner of the lock that the job waits for.
     pub(crate) blocked_by: Mutex<Option<String>>,
+    /// Passes a request to the daemon at once.
+    pub(crate) on_pause: OnceLock<fn(Pause)>,
+}
+
+/// A request about the writers of the volume that is backed up.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Pause {
+    /// It succeeds when all are paused.
+    Begin,
+    /// It succeeds if they have been paused until now.
+    End,
 }
 
 #[derive(Debug, Default)]
@@ -35,6 +48,12 @@ impl Progress {
         match self.is_cancelled.load(Ordering::Relaxed) {
             true => Err(BackupError::Cancelled),
             false => Ok(()),
+        }
+    }
+
+    pub(crate) fn request_pause(&self, request: Pause) {
+        if let Some(tell) = self.on_pause.get() {
+            tell(request);
         }
     }
 

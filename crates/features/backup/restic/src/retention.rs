@@ -32,7 +32,7 @@ impl Retention {
         made: &Snapshot,
         all: &[Snapshot],
     ) -> Vec<Id> {
-        if !made.is_complete_in(all) {
+        if !made.is_complete_in(all) && !made.is_inconsistent() {
             return Vec::new();
         }
         let is_of_name = |it: &&Snapshot| it.paths == made.paths && it.is_made_by_skep();
@@ -71,6 +71,8 @@ impl Retention {
             }
         }
 
+        // An inconsistent backup replaces only others of its kind, so that they do not pile up.
+        own.retain(|it| it.is_inconsistent() || !made.is_inconsistent());
         own.retain(|it| !self.of_releases.contains(&it.id.to_string()));
         own.retain(|it| !kept.contains(&it.id) && (self.is_known_repository || has_id(it)));
         own.iter().map(|it| it.id).collect()

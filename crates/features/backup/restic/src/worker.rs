@@ -26,6 +26,9 @@ pub fn main() -> ExitCode {
         return ExitCode::FAILURE;
     };
     let progress = Arc::new(Progress::default());
+    progress
+        .on_pause
+        .get_or_init(|| |request| _ = tell(&Event::Pause(request)));
     let (done, ended) = channel();
     let (cancelled, work) = (progress.clone(), progress.clone());
     let cancel = done.clone();

@@ -18,9 +18,10 @@ use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
+use crate::CHECK;
+use crate::leading::is_plain_text_chosen;
 use crate::members::{Reports, members};
 use crate::service::EncryptionLeader;
-use crate::status::CHECK;
 use crate::switch::check_members;
 
 /// How long a switch is asked for again while the managers elect a leader.
@@ -61,11 +62,11 @@ impl Feature for EncryptionFeature {
     }
 
     async fn findings(&self, daemon: &Daemon) -> Vec<Finding> {
-        let is_switched = |view: &View| {
-            Encryption::load(view).is_ok_and(|record| record.stage != EncryptionStage::Off)
+        let is_off = |view: &View| {
+            Encryption::load(view).is_ok_and(|record| record.stage == EncryptionStage::Off)
         };
         match daemon.swarm.view() {
-            Ok(view) if !is_switched(&view) => return Vec::from_iter(plain_text_warning(&view)),
+            Ok(view) if is_off(&view) => return plain_text_findings(daemon, &view).await,
             Err(_) if !daemon.swarm.is_encrypted() => return Vec::new(),
             _ => {}
         }
@@ -113,7 +114,7 @@ async fn switch(mut call: Call) -> Result<Response> {
             return call::ok(&serde_json::Map::new());
         };
         match status.code() {
-            // The leader is a dockerd or an earlier release, so encryption is off.
+            // The leader is a dockerd, so encryption is off.
             Code::Unimplemented if !enabled => return call::ok(&serde_json::Map::new()),
             Code::Unimplemented => {
                 let refusal = check_members(&members(&call.api.swarm.view()?, &Reports::new()));
@@ -153,6 +154,17 @@ async fn status(daemon: &Daemon, node: &str) -> Result<EncryptionStatus> {
         Err(status) if status.code() == Code::Unimplemented => Ok(EncryptionStatus::default()),
         Err(status) => Err(status.into()),
     }
+}
+
+/// Why the leader has not encrypted the swarm. Where that is not its task, only public addresses are worth a warning.
+async fn plain_text_findings(daemon: &Daemon, view: &View) -> Vec<Finding> {
+    if !is_plain_text_chosen(view)
+        && let Ok(Ok(status)) = timeout(DOCTOR_TIMEOUT, status(daemon, "")).await
+        && !status.problems.is_empty()
+    {
+        return findings(&status);
+    }
+    Vec::from_iter(plain_text_warning(view))
 }
 
 fn plain_text_warning(view: &View) -> Option<Finding> {

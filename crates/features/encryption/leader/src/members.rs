@@ -6,9 +6,14 @@ use std::sync::Arc;
 
 use skep_manager::local_data::hostname;
 use skep_manager::support::{data_path_address, wireguard_key};
+use skep_objects::ADOPT_PENDING_LABEL;
+use skep_objects::data_format::{self, Obstacle};
 use skep_objects::skep_v1::{TunnelPeer, TunnelReport};
-use skep_objects::swarmkit::{NodeRole, node_status::State};
+use skep_objects::swarmkit::{Node, NodeRole, node_status::State};
 use skep_store::View;
+
+/// The release with this data format is the first that expects to be encrypted by its leader.
+const FORMAT_OF_0_4_0: u32 = 2;
 
 /// The last report of each node that is connected, by node id.
 pub(crate) type Reports = BTreeMap<String, Arc<TunnelReport>>;
@@ -16,12 +21,24 @@ pub(crate) type Reports = BTreeMap<String, Arc<TunnelReport>>;
 /// By node id.
 pub(crate) type Members = BTreeMap<String, Member>;
 
+/// What keeps a node from being switched without an operator.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Hindrance {
+    Dockerd,
+    PendingMigration,
+    EarlierProgram,
+    PendingUpgrade,
+    NotReady,
+}
+
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Member {
     pub name: String,
     pub is_ready: bool,
     /// It runs dockerd, or a skep that the managers refuse.
     pub lacks_support: bool,
+    /// Why the leader does not switch the swarm by itself while it has this node.
+    pub hindrance: Option<Hindrance>,
     /// `None` until it has published its key.
     pub peer: Option<TunnelPeer>,
     pub report: Option<Arc<TunnelReport>>,
@@ -53,6 +70,7 @@ pub(crate) fn members(view: &View, reports: &Reports) -> Members {
                 .map(|address| address.to_string());
             peer.addresses.extend(source);
             peer.addresses.dedup();
+            peer.port = report.port.unwrap_or_default().number;
             let node_addr = report.node_addr.parse::<SocketAddr>();
             peer.node_addr = node_addr
                 .map(|address| address.to_string())
@@ -68,12 +86,32 @@ pub(crate) fn members(view: &View, reports: &Reports) -> Members {
             name: hostname(view, &node.id).to_owned(),
             is_ready: state == State::Ready,
             lacks_support: node.runs_dockerd() || node.is_outdated(),
+            hindrance: hindrance(node, state),
             peer: is_peer.then_some(peer),
             report,
         };
         members.insert(node.id.clone(), member);
     }
     members
+}
+
+fn hindrance(node: &Node, state: State) -> Option<Hindrance> {
+    if node.runs_dockerd() {
+        return Some(Hindrance::Dockerd);
+    }
+    let engine = node
+        .description
+        .as_ref()
+        .and_then(|own| own.engine.as_ref());
+    if engine.is_some_and(|engine| engine.labels.contains_key(ADOPT_PENDING_LABEL)) {
+        return Some(Hindrance::PendingMigration);
+    }
+    match data_format::obstacle(node, FORMAT_OF_0_4_0) {
+        Some(Obstacle::EarlierProgram) => Some(Hindrance::EarlierProgram),
+        Some(Obstacle::PendingUpgrade) => Some(Hindrance::PendingUpgrade),
+        Some(Obstacle::Undescribed) => Some(Hindrance::NotReady),
+        None => (state != State::Ready).then_some(Hindrance::NotReady),
+    }
 }
 
 /// The members that take part in the tunnel.
@@ -118,6 +156,7 @@ pub(crate) mod fixtures {
                 name: (*name).to_owned(),
                 is_ready: true,
                 lacks_support: false,
+                hindrance: None,
                 peer: Some(peer),
                 report: Some(Arc::new(report)),
             };

@@ -1,29 +1,36 @@
 //! The gRPC service Tunnels.
 
-use std::sync::Arc;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
 use skep_grpc::Streaming;
 use skep_manager::Sessions;
-use skep_manager::support::{ControlError, EncryptionStage as Stage, LeaderPart};
-use skep_objects::skep_v1::{SwitchEncryptionRequest, TunnelReport, TunnelUpdate};
+use skep_manager::support::{ControlError, EncryptionStage as Stage, LeaderPart, role_of_token};
+use skep_objects::skep_v1::{
+    SwitchEncryptionRequest, TunnelReport, TunnelUpdate, VisitRequest, VisitResponse,
+    VisitedManager,
+};
 use skep_objects::swarmkit::NodeRole;
 use skep_rpc::{caller_of, skep_v1::tunnels_server::Tunnels};
 use skep_store::records::NamedRecord as _;
 use skep_store::{TxError, UpdateError};
-use tokio::sync::watch;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tonic::{Request, Response, Status};
 
-use crate::leading::{Checks, Leading, Table, snapshot, with_stage};
+use crate::leading::{Leading, choose_plain_text, snapshot, with_stage};
 use crate::members::Reports;
 use crate::status::Snapshot;
 use crate::switch::{self, summary};
+use crate::updates::UpdateStream;
 
-/// How long a client waits for a switch. It continues afterwards.
+/// How long a client waits for a switch, and how much longer for each node. The switch continues afterwards.
 const SWITCH_TIMEOUT: Duration = Duration::from_secs(60);
+const SWITCH_TIME_PER_NODE: Duration = Duration::from_secs(2);
+/// Each look at a switch reads all paths, so reports within this time are looked at together.
+const SWITCH_POLL_PAUSE: Duration = Duration::from_millis(50);
+const KEY_BYTES: usize = 32;
 /// How long the nodes may take to test their paths for a client. Those that take longer are named.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(7);
 const MAX_ERROR_CHARS: usize = 400;
@@ -32,15 +39,6 @@ const MAX_ERROR_CHARS: usize = 400;
 pub(crate) struct Server {
     pub leading: LeaderPart<Leading>,
     pub sessions: Sessions,
-}
-
-/// The updates for one node.
-struct UpdateStream {
-    node: String,
-    tables: watch::Receiver<Option<Arc<Table>>>,
-    checks: watch::Receiver<Checks>,
-    /// What the node has been sent.
-    sent: Option<(Arc<Table>, u64)>,
 }
 
 #[skep_async_trait::async_trait]
@@ -57,12 +55,7 @@ impl Tunnels for Server {
         let first = reports.message().await?;
         let first = first.ok_or_else(|| Status::invalid_argument("session id missing"))?;
         let ended = self.sessions.check(&node, &first.session_id)?;
-        let updates = UpdateStream {
-            node: node.clone(),
-            tables: leading.table.subscribe(),
-            checks: leading.checks.subscribe(),
-            sent: None,
-        };
+        let updates = UpdateStream::new(node.clone(), &leading);
         let mut last = leading.set_report(&node, bounded(first));
         let session = ended.clone();
         skep_async::spawn(async move {
@@ -80,14 +73,53 @@ impl Tunnels for Server {
         ))
     }
 
+    async fn visit(
+        &self,
+        request: Request<VisitRequest>,
+    ) -> Result<Response<VisitResponse>, Status> {
+        let leading = self.leading.get()?;
+        let seen_endpoint = caller_of(&request)?.remote_addr.unwrap_or_default();
+        let VisitRequest { token, guest } = request.into_inner();
+        let view = leading.store.view();
+        view.the_cluster()
+            .and_then(|cluster| role_of_token(cluster, &token))
+            .ok_or_else(|| Status::invalid_argument("a valid join token is necessary"))?;
+        let guest = guest
+            .filter(|guest| {
+                guest.public_key.len() == KEY_BYTES && guest.address.parse::<IpAddr>().is_ok()
+            })
+            .ok_or_else(|| Status::invalid_argument("a guest needs a key and an address"))?;
+        leading
+            .guests
+            .send_if_modified(|guests| guests.admit(guest, Instant::now()));
+        let members = read(&leading)?.members.into_values();
+        let managers = members
+            .filter(|member| {
+                member.is_ready && member.peer.as_ref().is_some_and(|peer| peer.is_manager)
+            })
+            .map(|member| VisitedManager {
+                error: member
+                    .report
+                    .map(|report| report.error.clone())
+                    .unwrap_or_default(),
+                name: member.name,
+                peer: member.peer,
+            });
+        Ok(Response::new(VisitResponse {
+            managers: managers.collect(),
+            seen_endpoint,
+        }))
+    }
+
     async fn switch(
         &self,
         request: Request<SwitchEncryptionRequest>,
     ) -> Result<Response<()>, Status> {
         let leading = self.leading.get()?;
         let is_wanted = request.into_inner().enabled;
-        begin_switch(&leading, is_wanted).await?;
-        let deadline = Instant::now() + SWITCH_TIMEOUT;
+        let first_step = begin_switch(&leading, is_wanted).await?;
+        let nodes = u32::try_from(read(&leading)?.members.len()).unwrap_or(u32::MAX);
+        let deadline = Instant::now() + SWITCH_TIMEOUT + SWITCH_TIME_PER_NODE * nodes;
         let mut passes = leading.passes.subscribe();
         let mut reports = leading.reports.subscribe();
         loop {
@@ -95,13 +127,13 @@ impl Tunnels for Server {
             let obstacles = switch::obstacles(&now.record, &now.members, now.data_path_port);
             match now.record.stage {
                 Stage::On | Stage::Off if (now.record.stage == Stage::On) != is_wanted => {
-                    let failure = leading.failure.lock().clone();
+                    let failure = now.failed_tests.cause;
                     return Err(Status::invalid_argument(format!(
                         "nothing was changed: {failure}"
                     )));
                 }
-                // A swarm that has never switched may have nodes that cannot report.
-                Stage::On | Stage::Off if obstacles.is_empty() || now.record.step == 0 => {
+                // A swarm that is not switched may have nodes that cannot report.
+                Stage::On | Stage::Off if obstacles.is_empty() || now.record.step == first_step => {
                     return Ok(Response::new(()));
                 }
                 _ => {}
@@ -119,6 +151,7 @@ impl Tunnels for Server {
                 );
                 return Err(Status::deadline_exceeded(text));
             }
+            sleep(SWITCH_POLL_PAUSE).await;
             // The client asks the next leader.
             self.leading.get()?;
         }
@@ -157,55 +190,6 @@ impl Tunnels for Server {
     }
 }
 
-impl UpdateStream {
-    /// Waits for the next change. `None` when the term has ended.
-    async fn next(&mut self) -> Option<TunnelUpdate> {
-        loop {
-            let check = self.checks.borrow_and_update().of(&self.node);
-            let table = self.tables.borrow_and_update().clone();
-            if let Some(table) = table {
-                let is_sent = |(sent, sent_check): &(Arc<Table>, u64)| {
-                    Arc::ptr_eq(sent, &table) && *sent_check == check
-                };
-                if !self.sent.as_ref().is_some_and(is_sent) {
-                    let before = self.sent.replace((Arc::clone(&table), check));
-                    return Some(update(
-                        before.as_ref().map(|(sent, _)| &**sent),
-                        &table,
-                        check,
-                    ));
-                }
-            }
-            tokio::select! {
-                changed = self.tables.changed() => changed.ok()?,
-                changed = self.checks.changed() => changed.ok()?,
-            }
-        }
-    }
-}
-
-/// The changes from one table to another.
-fn update(before: Option<&Table>, now: &Table, check: u64) -> TunnelUpdate {
-    let known = |id: &str| before.and_then(|before| before.peers.get(id));
-    let changed = now
-        .peers
-        .iter()
-        .filter(|(id, peer)| known(id) != Some(peer));
-    let former = before.iter().flat_map(|before| before.peers.keys());
-    TunnelUpdate {
-        settings: Some(now.settings),
-        complete: before.is_none(),
-        set_peers: changed
-            .map(|(id, peer)| (id.clone(), peer.clone()))
-            .collect(),
-        removed_peers: former
-            .filter(|id| !now.peers.contains_key(*id))
-            .cloned()
-            .collect(),
-        check,
-    }
-}
-
 /// A node's error is shown to operators, so it must not be long.
 fn bounded(mut report: TunnelReport) -> TunnelReport {
     report.error = report.error.chars().take(MAX_ERROR_CHARS).collect();
@@ -218,16 +202,27 @@ fn read(leading: &Leading) -> Result<Snapshot, Status> {
         .map_err(|error| Status::internal(error.to_string()))
 }
 
-async fn begin_switch(leading: &Leading, is_wanted: bool) -> Result<(), Status> {
+/// Returns the step from before the request.
+async fn begin_switch(leading: &Leading, is_wanted: bool) -> Result<u64, Status> {
     // In the transaction, so that no node joins between the check and the change.
-    let begun = leading.store.update(|tx| -> Result<(), ControlError> {
+    let begun = leading.store.update(|tx| -> Result<u64, ControlError> {
         let now = snapshot(tx, &Reports::new()).map_err(TxError::from)?;
-        let stage = switch::requested(now.record.stage, is_wanted, &now.members)
-            .map_err(ControlError::Invalid)?;
-        if stage != now.record.stage {
+        // The operator's request replaces a test that the leader has begun.
+        let before = if now.record.is_automatic {
+            Stage::Off
+        } else {
+            now.record.stage
+        };
+        let stage =
+            switch::requested(before, is_wanted, &now.members).map_err(ControlError::Invalid)?;
+        if stage != now.record.stage || now.record.is_automatic {
             with_stage(&now.record, stage).put(tx)?;
         }
-        Ok(())
+        // Otherwise the leader records the choice when the test has passed.
+        if stage == if is_wanted { Stage::On } else { Stage::Off } {
+            choose_plain_text(tx, !is_wanted)?;
+        }
+        Ok(now.record.step)
     });
     begun.await.map_err(|error| match error {
         UpdateError::Refused(error) => error.into(),

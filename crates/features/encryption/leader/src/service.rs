@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use skep_async_trait::async_trait;
-use skep_manager::support::{ControlError, Encryption, EncryptionStage, LeaderPart};
+use skep_manager::support::{ControlError, Encryption, LeaderPart};
 use skep_manager::{Diagnostics, LeaderService, ReadHooks, Sessions, Term, WriteHooks};
 use skep_objects::problems::Problem;
 use skep_rpc::skep_v1::tunnels_server::TunnelsServer;
@@ -78,10 +78,6 @@ impl Diagnostics for EncryptionLeader {
         let Ok(leading) = self.0.get() else {
             return Vec::new();
         };
-        let record = Encryption::load(&leading.store.view());
-        if record.is_ok_and(|record| record.stage == EncryptionStage::Off) {
-            return Vec::new();
-        }
         leading
             .snapshot()
             .map(|snapshot| snapshot.problems())

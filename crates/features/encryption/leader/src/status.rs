@@ -2,29 +2,41 @@
 
 use skep_manager::support::{Encryption, EncryptionStage as Stage};
 use skep_objects::encryption::{
-    EncryptionState, EncryptionStatus, NodePath, PathState, VXLAN_OVERHEAD,
+    EncryptionState, EncryptionStatus, NodePath, PathState, VXLAN_OVERHEAD, tunnel_ports,
 };
 use skep_objects::problems::{Level, Problem, Subject, list};
 use skep_objects::skep_v1::{TunnelPath, TunnelPeer, tunnel_path::State};
 
+use crate::CHECK;
+use crate::automatic::{FailedTests, plain_text_problem};
 use crate::members::{Member, Members, name_of, with_tunnel};
 use crate::switch::{next_stage, obstacles, summary};
 
-pub(crate) const CHECK: &str = "encryption";
 const OTHER_FAMILY: &str = "one node has an IPv4 data path address, and the other an IPv6 one";
 
 /// The state of the swarm at one moment.
+#[derive(Default)]
 pub(crate) struct Snapshot {
     pub record: Encryption,
     pub members: Members,
-    pub data_path_port: u32,
+    pub data_path_port: u16,
+    pub is_plain_text_chosen: bool,
+    pub has_autolock: bool,
+    /// `swarm upgrade` is running.
+    pub is_upgrading: bool,
+    pub failed_tests: FailedTests,
 }
 
 impl Snapshot {
     /// With the paths from one node, or from all.
     pub fn status(&self, from: Option<&str>) -> EncryptionStatus {
         let state = match self.record.stage {
-            Stage::Off => return EncryptionStatus::default(),
+            Stage::Off => {
+                return EncryptionStatus {
+                    problems: self.problems(),
+                    ..EncryptionStatus::default()
+                };
+            }
             Stage::On => EncryptionState::On,
             _ => EncryptionState::Switching,
         };
@@ -104,7 +116,10 @@ impl Snapshot {
     }
 
     fn why_not_direct(&self, from: &TunnelPeer, to: &TunnelPeer) -> String {
-        let port = self.data_path_port + 1;
+        let closed = |peer: &TunnelPeer| {
+            let port = peer.tunnel_port(self.data_path_port);
+            format!("no packets pass to {} on {port}/udp", peer.addresses[0])
+        };
         match (from.router(), to.router()) {
             _ if to.is_down => "the node is down".to_owned(),
             _ if !from.shares_family_with(to) => OTHER_FAMILY.to_owned(),
@@ -113,13 +128,21 @@ impl Snapshot {
                     .to_owned()
             }
             // The node behind NAT has to open the path, so the other one's port is closed.
-            (None, Some(_)) => format!("no packets pass to {} on {port}/udp", from.addresses[0]),
-            _ => format!("no packets pass to {} on {port}/udp", to.addresses[0]),
+            (None, Some(_)) => closed(from),
+            _ => closed(to),
         }
     }
 
     pub fn problems(&self) -> Vec<Problem> {
         let mut found = Vec::from_iter(self.unfinished_switch());
+        let is_plain = matches!(self.record.stage, Stage::Off | Stage::TestingTunnel);
+        if is_plain && !self.is_plain_text_chosen {
+            found.extend(plain_text_problem(
+                &self.members,
+                &self.failed_tests,
+                self.is_upgrading,
+            ));
+        }
         if self.record.stage == Stage::On {
             for (id, member) in with_tunnel(&self.members).filter(|(_, member)| member.is_ready) {
                 found.extend(self.unreachable_from(id, member));
@@ -157,10 +180,10 @@ impl Snapshot {
         let own = member.peer.as_ref()?;
         let mut peers = nodes.iter().filter_map(|other| other.peer.as_ref());
         let (why, advice) = if peers.all(|peer| peer.shares_family_with(own)) {
-            let port = self.data_path_port + 1;
+            let [port, spare] = tunnel_ports(self.data_path_port);
             (
                 "no packets pass, directly or through a manager",
-                format!("open {port}/udp on the managers, and let every node send to it"),
+                format!("open {port}/udp or {spare}/udp on all nodes that are not behind NAT"),
             )
         } else {
             let advice = "let the node join again, with a --data-path-addr of the swarm's family";
@@ -225,13 +248,14 @@ mod tests {
     fn encrypted(members: Members) -> Snapshot {
         let record = Encryption {
             stage: Stage::On,
-            step: 0,
             mtu: 1440,
+            ..Encryption::default()
         };
         Snapshot {
             record,
             members,
             data_path_port: 4789,
+            ..Snapshot::default()
         }
     }
 

@@ -1,7 +1,7 @@
 //! Decides when a switch may begin, when its next stage begins, and which MTU the swarm has. Pure.
 
 use skep_manager::support::{Encryption, EncryptionStage as Stage};
-use skep_objects::encryption::{MAX_TUNNEL_MTU, MIN_TUNNEL_MTU};
+use skep_objects::encryption::{MAX_TUNNEL_MTU, MIN_TUNNEL_MTU, tunnel_ports};
 use skep_objects::problems::list;
 use skep_objects::skep_v1::{TunnelReport, tunnel_path::State};
 
@@ -63,7 +63,7 @@ pub(crate) fn stage_before_test(stage: Stage) -> Option<Stage> {
 }
 
 /// What keeps the current stage from being complete, with a line for each node.
-pub(crate) fn obstacles(record: &Encryption, members: &Members, port: u32) -> Vec<String> {
+pub(crate) fn obstacles(record: &Encryption, members: &Members, port: u16) -> Vec<String> {
     let mut found = Vec::new();
     let is_switching = next_stage(record.stage).is_some();
     // After a switch, a node that is down can catch up later.
@@ -77,7 +77,7 @@ pub(crate) fn obstacles(record: &Encryption, members: &Members, port: u32) -> Ve
                 vec!["has not applied the change yet".to_owned()]
             }
             Some(report) if record.stage == Stage::TestingTunnel => {
-                failed_tunnel_paths(id, report, members, port)
+                failed_tunnel_paths(id, report, members, port, record.is_automatic)
             }
             Some(report) if record.stage == Stage::TestingPlain => {
                 failed_plain_paths(report, members, port)
@@ -116,28 +116,42 @@ pub(crate) fn test_failure(stage: Stage, members: &Members, obstacles: &[String]
     }
 }
 
+/// How many paths work. A test goes on while this number grows.
+pub(crate) fn working_paths(members: &Members) -> usize {
+    let reports = members.values().filter_map(|member| member.report.as_ref());
+    let paths = reports.flat_map(|report| report.paths.values());
+    paths.filter(|path| path.state() == State::Working).count()
+}
+
+/// Without an operator, the swarm must be no worse off than in plain text: no relay, and no port that is open only to answers.
 fn failed_tunnel_paths(
     id: &str,
     report: &TunnelReport,
     members: &Members,
-    port: u32,
+    port: u16,
+    is_automatic: bool,
 ) -> Vec<String> {
+    let [first, spare] = tunnel_ports(port);
+    if is_automatic && report.port.is_some_and(|port| port.is_closed) {
+        return vec![format!("gets no packets on {first}/udp or {spare}/udp")];
+    }
     let works = |other: &str| {
-        report
-            .paths
-            .get(other)
-            .is_some_and(|path| path.state() == State::Working)
+        report.paths.get(other).is_some_and(|path| {
+            path.state() == State::Working && (path.relay.is_empty() || !is_automatic)
+        })
     };
     let failed = with_tunnel(members).filter(|(other, _)| *other != id && !works(other));
     let names = list(failed.map(|(_, member)| member.name.as_str()));
-    let text = format!(
-        "does not reach {names} on {}/udp, directly or through a manager",
-        port + 1
-    );
+    let how = if is_automatic {
+        "directly"
+    } else {
+        "directly or through a manager"
+    };
+    let text = format!("does not reach {names} on {first}/udp or {spare}/udp, {how}");
     Vec::from_iter((!names.is_empty()).then_some(text))
 }
 
-fn failed_plain_paths(report: &TunnelReport, members: &Members, port: u32) -> Vec<String> {
+fn failed_plain_paths(report: &TunnelReport, members: &Members, port: u16) -> Vec<String> {
     let Some(results) = &report.plain_paths else {
         return vec!["has not tested its paths yet".to_owned()];
     };
@@ -187,6 +201,7 @@ mod tests {
             stage,
             step: 7,
             mtu: 1440,
+            is_automatic: false,
         };
         obstacles(&record, members, 4789)
     }
@@ -247,7 +262,7 @@ mod tests {
         report_of(&mut members, "a").paths.clear();
         assert_eq!(
             waits_for(Stage::TestingTunnel, &members),
-            ["a does not reach m on 4790/udp, directly or through a manager"]
+            ["a does not reach m on 4790/udp or 7946/udp, directly or through a manager"]
         );
         report_of(&mut members, "a").plain_paths = Some(PlainPathResults {
             not_heard: vec!["m".to_owned()],
@@ -258,6 +273,34 @@ mod tests {
             [
                 "a gets no full-size packets from m on 4789/udp",
                 "m has not tested its paths yet"
+            ]
+        );
+    }
+
+    #[test]
+    fn only_an_operator_accepts_a_relay_or_a_closed_port() {
+        let mut members = swarm(&["m", "a", "b"], 7);
+        report_of(&mut members, "a")
+            .paths
+            .get_mut("b")
+            .unwrap()
+            .relay = "m".to_owned();
+        report_of(&mut members, "b")
+            .port
+            .get_or_insert_default()
+            .is_closed = true;
+        assert!(waits_for(Stage::TestingTunnel, &members).is_empty());
+        let record = Encryption {
+            stage: Stage::TestingTunnel,
+            step: 7,
+            mtu: 1440,
+            is_automatic: true,
+        };
+        assert_eq!(
+            obstacles(&record, &members, 4789),
+            [
+                "a does not reach b on 4790/udp or 7946/udp, directly",
+                "b gets no packets on 4790/udp or 7946/udp"
             ]
         );
     }

@@ -3,6 +3,7 @@
 //!
 //! - `session`: receives the leader's orders, and sends this node's reports.
 //! - `runner`: applies the orders and the chosen paths, and writes the reports.
+//! - `own_port`: chooses the tunnel's port. `greeter` helps other hosts to choose theirs.
 //! - `open_tunnel`: the paths to all nodes, while the tunnel is in use.
 //! - `path_watch`: tests the paths to one node; `choice` decides between them, and `mtu` measures the direct one when
 //!   `mtu_schedule` says so.
@@ -12,10 +13,12 @@
 //! **Invariants.** Nothing here needs a manager, except new settings and new nodes. No failure turns encryption off.
 
 mod choice;
+mod greeter;
 mod mtu;
 mod mtu_schedule;
 mod open_tunnel;
 mod orders;
+mod own_port;
 mod path_watch;
 mod pinger;
 mod plain_paths;

@@ -5,6 +5,7 @@ use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use rand::seq::SliceRandom as _;
 use skep_async::spawn_blocking;
 use skep_net::{SwarmTunnel, source_towards, tunnel_address};
 use skep_objects::skep_v1::{TunnelPlan, TunnelReport, tunnel_path::State};
@@ -15,6 +16,7 @@ use tokio_util::task::AbortOnDropHandle;
 use tracing::info;
 
 use crate::orders::{Orders, PROBE_INTERVAL};
+use crate::own_port::TunnelHealth;
 use crate::path_watch::{PathResult, PathWatch, WatchContext};
 use crate::pinger::Pinger;
 use crate::tunnel_thread::TunnelThread;
@@ -38,7 +40,11 @@ struct WatchedPeer {
 }
 
 impl OpenTunnel {
-    pub fn new(own_id: &str, tunnel: &SwarmTunnel) -> io::Result<Self> {
+    pub fn new(
+        own_id: &str,
+        tunnel: &SwarmTunnel,
+        translated_manager: Option<IpAddr>,
+    ) -> io::Result<Self> {
         let netns = tunnel
             .netns()
             .ok_or_else(|| io::Error::other("its device is missing"))?;
@@ -47,6 +53,8 @@ impl OpenTunnel {
             own_id: own_id.to_owned(),
             tunnel: tunnel.clone(),
             pinger: Pinger::open(&netns)?,
+            translated_manager,
+            pace: tokio::sync::Mutex::default(),
             orders: watch::Sender::default(),
             results: sender,
         };
@@ -79,6 +87,24 @@ impl OpenTunnel {
             .iter()
             .filter_map(|(id, peer)| Some((id.clone(), peer.relay()?.to_owned())));
         relayed.collect()
+    }
+
+    /// Whether the paths to the nodes that are up work.
+    pub fn health(&self, orders: &Orders) -> TunnelHealth {
+        let state_of = |id: &String| self.peers.get(id).map(|peer| peer.result.path.state());
+        let others = || {
+            orders
+                .peers
+                .iter()
+                .filter(|(id, _)| **id != self.context.own_id)
+        };
+        if others().any(|(id, _)| state_of(id) != Some(State::Unreachable)) {
+            TunnelHealth::Open
+        } else if others().all(|(_, peer)| peer.is_down) {
+            TunnelHealth::Unused
+        } else {
+            TunnelHealth::CutOff
+        }
     }
 
     pub fn routes(&self) -> BTreeMap<String, TunnelRoute> {
@@ -129,7 +155,10 @@ impl OpenTunnel {
             .orders
             .send_if_modified(|known| std::mem::replace(known, orders.clone()) != *orders);
         self.peers.retain(|id, _| orders.peers.contains_key(id));
-        for id in orders.peers.keys().filter(|id| **id != context.own_id) {
+        // In a random order, so that the nodes of a large swarm do not all test the same one first.
+        let mut others = Vec::from_iter(orders.peers.keys().filter(|id| **id != context.own_id));
+        others.shuffle(&mut rand::rng());
+        for id in others {
             let peer = self.peers.entry(id.clone()).or_default();
             let relay = peer.relay().map(str::to_owned);
             peer.watch.get_or_insert_with(|| {

@@ -1,10 +1,10 @@
 //! What the leader has told this node, and what follows from it for each other node.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use skep_objects::skep_v1::{TunnelPeer, TunnelPlan, TunnelSettings, TunnelUpdate};
+use skep_objects::skep_v1::{TunnelGuest, TunnelPeer, TunnelPlan, TunnelSettings, TunnelUpdate};
 
 /// How often a path is tested that passes a NAT or a relay. It also keeps the NAT's mapping.
 pub(crate) const PROBE_INTERVAL: Duration = Duration::from_secs(2);
@@ -18,6 +18,11 @@ pub(crate) struct Orders {
     pub peers: BTreeMap<String, TunnelPeer>,
     /// The last test of all paths that the leader has asked for.
     pub check: u64,
+    pub guests: Vec<TunnelGuest>,
+    /// The addresses of the nodes that this one is to greet.
+    pub seekers: Vec<String>,
+    /// The ids of the managers among `peers`.
+    managers: Vec<String>,
 }
 
 /// What the tests of the paths to one node depend on.
@@ -38,7 +43,8 @@ impl Orders {
         Self {
             settings: plan.settings.unwrap_or_default(),
             peers: plan.peers.clone(),
-            check: 0,
+            managers: managers_of(&plan.peers),
+            ..Self::default()
         }
     }
 
@@ -57,6 +63,9 @@ impl Orders {
                 if peer.seen_endpoints.is_empty() {
                     peer.seen_endpoints = known.seen_endpoints;
                 }
+                if peer.node_addr.is_empty() {
+                    peer.port = known.port;
+                }
                 if peer.node_addr.is_empty() && peer.addresses.first() == known.addresses.first() {
                     peer.addresses = known.addresses;
                     peer.node_addr = known.node_addr;
@@ -64,14 +73,18 @@ impl Orders {
             }
             self.peers.insert(id, peer);
         }
+        self.managers = managers_of(&self.peers);
+        self.guests = update.guests;
+        self.seekers = update.seekers;
     }
 
     pub fn data_path_port(&self) -> u16 {
         u16::try_from(self.settings.data_path_port).unwrap_or_default()
     }
 
-    pub fn tunnel_port(&self) -> u16 {
-        self.data_path_port().wrapping_add(1)
+    /// The port of a node's tunnel.
+    pub fn tunnel_port(&self, node_id: &str) -> Option<u16> {
+        Some(self.peers.get(node_id)?.tunnel_port(self.data_path_port()))
     }
 
     /// How often a direct path without NAT is tested.
@@ -81,14 +94,21 @@ impl Orders {
         PROBE_INTERVAL.max(SWARM_PROBE_PAUSE * paths)
     }
 
-    /// `None` if one of the two nodes is no member.
-    pub fn facts(&self, own_id: &str, node_id: &str) -> Option<PeerFacts> {
+    /// `None` if one of the two nodes is no member. `translated` is an address at which this node has reached a manager.
+    pub fn facts(
+        &self,
+        own_id: &str,
+        node_id: &str,
+        translated: Option<IpAddr>,
+    ) -> Option<PeerFacts> {
         let own = self.peers.get(own_id)?;
         let peer = self.peers.get(node_id)?;
         let has_nat = own.has_nat_towards(peer);
-        let port = self.tunnel_port();
-        let advertised = peer
-            .own_addresses()
+        let port = peer.tunnel_port(self.data_path_port());
+        let advertised = translated
+            .filter(|_| peer.is_manager)
+            .into_iter()
+            .chain(peer.own_addresses())
             .map(|address| SocketAddr::new(address, port));
         // Behind the same router, the node's own addresses avoid the detour through it.
         let ordered: Vec<SocketAddr> = if has_nat {
@@ -102,9 +122,9 @@ impl Orders {
                 candidates.push(endpoint);
             }
         }
-        let managers = self.peers.iter().filter(|(_, peer)| peer.is_manager);
-        let relays = managers
-            .map(|(id, _)| id)
+        let relays = self
+            .managers
+            .iter()
             .filter(|id| *id != own_id && *id != node_id);
         Some(PeerFacts {
             candidates,
@@ -114,6 +134,11 @@ impl Orders {
             is_down: peer.is_down,
         })
     }
+}
+
+fn managers_of(peers: &BTreeMap<String, TunnelPeer>) -> Vec<String> {
+    let managers = peers.iter().filter(|(_, peer)| peer.is_manager);
+    managers.map(|(id, _)| id.clone()).collect()
 }
 
 #[cfg(test)]
@@ -143,7 +168,7 @@ mod tests {
     }
 
     fn candidates(orders: &Orders, from: &str, to: &str) -> String {
-        format!("{:?}", orders.facts(from, to).unwrap().candidates)
+        format!("{:?}", orders.facts(from, to, None).unwrap().candidates)
     }
 
     #[test]
@@ -163,8 +188,8 @@ mod tests {
             "[198.51.100.1:1024, 10.0.0.3:4790]"
         );
         assert_eq!(candidates(&orders, "b", "m"), "[192.0.2.1:4790]");
-        assert_eq!(orders.facts("a", "b").unwrap().relays, ["m"]);
-        assert!(orders.facts("a", "m").unwrap().relays.is_empty());
+        assert_eq!(orders.facts("a", "b", None).unwrap().relays, ["m"]);
+        assert!(orders.facts("a", "m", None).unwrap().relays.is_empty());
     }
 
     #[test]

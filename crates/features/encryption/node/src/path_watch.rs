@@ -1,15 +1,15 @@
 //! Probes the paths to one node, and reports the chosen one whenever it changes.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
 use skep_async::spawn_blocking;
 use skep_net::{SwarmTunnel, tunnel_address};
-use skep_objects::skep_v1::{TunnelPath, tunnel_path::State};
-use tokio::sync::{mpsc, watch};
-use tokio::time::{Instant, timeout_at};
+use skep_objects::skep_v1::{TunnelMode, TunnelPath, tunnel_path::State};
+use tokio::sync::{Mutex, mpsc, watch};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::choice::{Answers, Path, PathChoice};
 use crate::mtu;
@@ -23,6 +23,11 @@ const QUICK_ATTEMPTS: usize = 6;
 const ATTEMPT_PAUSE: Duration = Duration::from_secs(5);
 /// How often a node is probed that is down and does not answer.
 const DOWN_PROBE_INTERVAL: Duration = Duration::from_secs(30);
+/// When a swarm with more nodes is switched, each node tests one path at a time.
+const MAX_UNPACED_NODES: usize = 16;
+/// It then pauses so many times as long as the test took. So busy hosts slow down, and the managers keep their quorum.
+const PACE_FACTOR: u32 = 20;
+const MAX_PACE_PAUSE: Duration = Duration::from_secs(2);
 
 /// What the watches of all nodes share.
 #[derive(Debug)]
@@ -30,6 +35,10 @@ pub(crate) struct WatchContext {
     pub own_id: String,
     pub tunnel: SwarmTunnel,
     pub pinger: Pinger,
+    /// The address at which this node has joined, if it does not reach the managers' own.
+    pub translated_manager: Option<IpAddr>,
+    /// Held by the path whose turn it is, while tests are paced.
+    pub pace: Mutex<()>,
     /// The orders that the tunnel follows.
     pub orders: watch::Sender<Orders>,
     /// Takes a node's id, and its path.
@@ -103,7 +112,7 @@ impl PathWatch {
                 idle_interval = idle_interval.mul_f64(rand::random()).max(PROBE_INTERVAL);
             }
             if started >= next_round {
-                self.run_round(Round::Scheduled, check).await;
+                self.run_scheduled_round(check).await;
                 next_round = started + self.interval(idle_interval);
             } else {
                 self.run_round(Round::Requested, check).await;
@@ -117,8 +126,28 @@ impl PathWatch {
 
     fn facts_in(&self, orders: &Orders) -> PeerFacts {
         orders
-            .facts(&self.context.own_id, &self.node_id)
+            .facts(
+                &self.context.own_id,
+                &self.node_id,
+                self.context.translated_manager,
+            )
             .unwrap_or_default()
+    }
+
+    async fn run_scheduled_round(&mut self, check: u64) {
+        let context = Arc::clone(&self.context);
+        let is_large_switch = {
+            let orders = context.orders.borrow();
+            orders.settings.mode() == TunnelMode::Accepting
+                && orders.peers.len() > MAX_UNPACED_NODES
+        };
+        if !is_large_switch || self.choice.state() != State::Testing {
+            return self.run_round(Round::Scheduled, check).await;
+        }
+        let _turn = context.pace.lock().await;
+        let started = Instant::now();
+        self.run_round(Round::Scheduled, check).await;
+        sleep((started.elapsed() * PACE_FACTOR).min(MAX_PACE_PAUSE)).await;
     }
 
     /// From the start of one round to the next.
@@ -224,7 +253,7 @@ impl PathWatch {
             .ok()?
             .ok()?;
         // The port that a NAT has chosen is open only to the tunnel's own socket.
-        let port = self.context.orders.borrow().tunnel_port();
+        let port = self.context.orders.borrow().tunnel_port(&self.node_id)?;
         let endpoint = SocketAddr::new(endpoints.get(&address)?.ip(), port);
         mtu::measure(&self.context.pinger, address, endpoint, largest).await
     }

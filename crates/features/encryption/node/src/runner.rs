@@ -1,6 +1,7 @@
 //! Applies the leader's orders and the chosen paths to the tunnel and to the dialer, and writes this node's report.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use skep_async::spawn_blocking;
@@ -15,6 +16,7 @@ use tracing::{info, warn};
 
 use crate::open_tunnel::OpenTunnel;
 use crate::orders::Orders;
+use crate::own_port::{OwnPort, Situation, TunnelHealth};
 use crate::plain_paths;
 
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
@@ -23,13 +25,15 @@ pub(crate) struct Runner {
     own_id: String,
     tunnel: SwarmTunnel,
     dialer: NodeDialer,
+    translated_manager: Option<IpAddr>,
+    port: OwnPort,
     report: watch::Sender<TunnelReport>,
     status: StatusHandle,
     /// The last plan that was given to the tunnel.
     plan: Option<TunnelPlan>,
     /// Why that has failed, if so.
     failure: Option<(String, Degradation)>,
-    /// While the mode is not `Off`.
+    /// While the plan needs the tunnel.
     open: Option<OpenTunnel>,
     plain_test: Option<AbortOnDropHandle<()>>,
     plain_results: watch::Sender<Option<PlainPathResults>>,
@@ -39,6 +43,7 @@ impl Runner {
     /// `plan` is what an earlier daemon has stored. The dialer follows it at once.
     pub fn new(
         identity: &NodeIdentity,
+        translated_manager: Option<IpAddr>,
         tunnel: SwarmTunnel,
         plan: Option<TunnelPlan>,
         report: watch::Sender<TunnelReport>,
@@ -48,6 +53,8 @@ impl Runner {
             own_id: identity.node_id().to_owned(),
             tunnel,
             dialer: identity.dialer().clone(),
+            translated_manager,
+            port: OwnPort::inherit(plan.as_ref()),
             report,
             status,
             plan: plan.clone(),
@@ -78,8 +85,9 @@ impl Runner {
             if let Some(current) = current {
                 self.apply(current).await;
             }
+            let open = &mut self.open;
             let open_tunnel_changed = async {
-                match &mut self.open {
+                match open {
                     Some(open) => open.changed().await,
                     None => std::future::pending().await,
                 }
@@ -90,17 +98,14 @@ impl Runner {
                 Ok(()) = orders.changed() => {}
                 _ = plain_results.changed() => {}
                 () = open_tunnel_changed => {}
+                () = self.port.changed() => {}
                 () = tokio::time::sleep(RETRY_PAUSE), if self.failure.is_some() => {}
             }
         }
     }
 
     async fn apply(&mut self, orders: Orders) {
-        let plan = TunnelPlan {
-            settings: Some(orders.settings),
-            peers: orders.peers.clone(),
-            relays: self.relays(&orders),
-        };
+        let (plan, sought) = self.next_plan(&orders);
         let before = self
             .plan
             .as_ref()
@@ -120,7 +125,7 @@ impl Runner {
             applied = self.set_plan(plan.clone()).await;
         }
         let opened = self.open_tunnel(&plan);
-        self.note_failure(applied.and(opened));
+        self.note_failure(sought.and(applied).and(opened));
         self.update_dialer(&plan);
         if orders.settings.tests_plain_paths && self.plain_test.is_none() {
             self.begin_plain_test(orders.clone());
@@ -130,6 +135,8 @@ impl Runner {
             None => TunnelReport::default(),
         };
         report.node_addr.clone_from(&self.report.borrow().node_addr);
+        report.port = self.port.chosen();
+        report.seeks_port = self.port.is_seeking();
         report.plain_paths.clone_from(&self.plain_results.borrow());
         match &self.failure {
             Some((error, _)) => report.error.clone_from(error),
@@ -137,6 +144,41 @@ impl Runner {
         }
         self.report
             .send_if_modified(|known| std::mem::replace(known, report.clone()) != report);
+    }
+
+    /// The plan for these orders, and whether the search for a port could begin. Until it has a port, the node is alone.
+    fn next_plan(&mut self, orders: &Orders) -> (TunnelPlan, Result<(), String>) {
+        let own = orders.peers.get(&self.own_id);
+        let mut plan = TunnelPlan {
+            settings: Some(orders.settings),
+            peers: orders.peers.clone(),
+            guests: orders.guests.clone(),
+            relays: self.relays(orders),
+            ..TunnelPlan::default()
+        };
+        let is_needed = plan.needs_tunnel();
+        let sought = self.port.follow(Situation {
+            address: own
+                .and_then(|own| own.own_addresses().next())
+                .filter(|_| is_needed),
+            data_path_port: orders.data_path_port(),
+            tunnel: match (&self.open, self.tunnel.netns()) {
+                (_, None) => TunnelHealth::Closed,
+                (Some(open), Some(_)) => open.health(orders),
+                (None, Some(_)) => TunnelHealth::Open,
+            },
+            has_guests: !orders.guests.is_empty(),
+        });
+        plan.port = self.port.chosen();
+        if plan.port.is_some() {
+            let is_locked = orders.settings.has_autolock && own.is_some_and(|own| own.is_manager);
+            plan.stores_key = !is_locked;
+        } else {
+            plan.peers.clear();
+            plan.guests.clear();
+        }
+        let sought = sought.map_err(|error| format!("find a port for the tunnel: {error}"));
+        (plan, sought)
     }
 
     /// The chosen relays. Those of the stored plan stay until the tunnel is open.
@@ -160,10 +202,10 @@ impl Runner {
     }
 
     fn open_tunnel(&mut self, plan: &TunnelPlan) -> Result<(), String> {
-        if plan.mode() == TunnelMode::Off {
+        if !plan.needs_tunnel() {
             self.open = None;
         } else if self.open.is_none() {
-            let opened = OpenTunnel::new(&self.own_id, &self.tunnel);
+            let opened = OpenTunnel::new(&self.own_id, &self.tunnel, self.translated_manager);
             self.open = Some(opened.map_err(|error| format!("open the tunnel: {error}"))?);
         }
         Ok(())
@@ -195,7 +237,9 @@ impl Runner {
         self.dialer.set(NodePaths {
             tunnel: self.open.as_ref().map(OpenTunnel::runtime),
             routes: (plan.mode() >= TunnelMode::Sending).then(routes),
-            is_tunnel_only: plan.mode() == TunnelMode::Only && !settings.tests_plain_paths,
+            is_tunnel_only: plan.mode() == TunnelMode::Only
+                && plan.needs_tunnel()
+                && !settings.tests_plain_paths,
             is_known: true,
         });
     }

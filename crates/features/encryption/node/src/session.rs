@@ -14,6 +14,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::{Code, Status};
 
+use crate::greeter;
 use crate::orders::Orders;
 use crate::runner::Runner;
 
@@ -39,7 +40,16 @@ pub fn start(context: &ServiceContext<'_>, status: StatusHandle) -> Arc<dyn Node
         ..TunnelReport::default()
     });
     let reports = report.subscribe();
-    let runner = Runner::new(context.identity, tunnel, plan, report, status.clone());
+    skep_async::spawn(greeter::run(orders.subscribe()));
+    let translated_manager = context.remotes.translated().map(|addr| addr.ip());
+    let runner = Runner::new(
+        context.identity,
+        translated_manager,
+        tunnel,
+        plan,
+        report,
+        status.clone(),
+    );
     let stop = CancellationToken::new();
     let running = skep_async::spawn(runner.run(orders.subscribe(), stop.clone()));
     Arc::new(Encryption {

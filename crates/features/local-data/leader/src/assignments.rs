@@ -7,7 +7,7 @@ use skep_objects::volume_moves::{Assignments, MoveAssignment};
 use skep_store::View;
 use skep_store::records::Record as _;
 
-/// Those of all nodes. A node cancels a move that cannot be read, which loses nothing.
+/// The moves and searches of all nodes. A node cancels a move that cannot be read, which loses nothing.
 pub fn all(view: &View) -> Assignments {
     let moves = DataMove::all(view).flatten().filter(|it| !it.skips_copy);
     let searches = PathSearch::all(view)
@@ -18,12 +18,18 @@ pub fn all(view: &View) -> Assignments {
             .filter_map(|it| Some((it.id.clone(), of_move(view, &it)?)))
             .collect(),
         searches: searches.map(|it| (it.id, it.path)).collect(),
+        ..Assignments::default()
     }
 }
 
 /// Only a target gets registry credentials.
 pub fn for_node(all: &Assignments, node: &str) -> Assignments {
-    let mut own = all.clone();
+    let watches = all.watches.iter().filter(|watch| watch.node == node);
+    let mut own = Assignments {
+        moves: all.moves.clone(),
+        searches: all.searches.clone(),
+        watches: watches.cloned().collect(),
+    };
     own.moves.retain(|_, it| it.from == node || it.to == node);
     for outgoing in own.moves.values_mut().filter(|it| it.to != node) {
         outgoing.images.clear();

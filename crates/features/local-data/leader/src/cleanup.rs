@@ -3,7 +3,7 @@
 
 use std::cmp::Reverse;
 
-use skep_manager::local_data::{Claim, Inventory, NodeVolume, PathSearch, confirm_claim};
+use skep_manager::local_data::{Claim, Inventory, NodeVolume, PathSearch, is_claim_confirmed};
 use skep_store::records::{NamedRecord as _, Record as _};
 use skep_store::{Tx, TxError};
 
@@ -43,8 +43,13 @@ pub fn run(tx: &mut Tx) -> Result<(), TxError> {
     let doubted = Claim::all(tx)
         .flatten()
         .filter(|claim| claim.doubted.is_some());
-    for claim in Vec::from_iter(doubted) {
-        confirm_claim(tx, claim)?;
+    let confirmed = doubted.filter(|claim| is_claim_confirmed(tx, claim));
+    for claim in Vec::from_iter(confirmed.take(MAX_REMOVALS)) {
+        Claim {
+            doubted: None,
+            ..claim
+        }
+        .put(tx)?;
     }
     let is_unconfirmed = |it: &Claim| {
         tx.service_by_name(&it.service).is_none() && !NodeVolume::is_on(tx, &it.source, &it.node)

@@ -3,7 +3,7 @@
 //! The scheduler and the orchestrator decide by those records (`skep_manager::local_data`).
 //!
 //! - `reports`: stores what nodes have, and how far their moves are.
-//! - `assignments`: what nodes are to copy and to look for.
+//! - `assignments`: what nodes are to copy, to look for and to watch.
 //! - `problems`: starts without data, and moves that fail.
 //! - `claimed`: what `volume prune` leaves alone.
 //! - `cleanup`: removes records that are no longer needed.

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use skep_manager::local_data::{
     Claim, DataMove, DataSlot, Inventory, NodeVolume, PathSearch, hostname, is_namesake, is_path,
-    is_rival, tasks_with,
+    is_rival, note_finding, tasks_with,
 };
 use skep_manager::support::ControlError;
 use skep_objects::local_data::storage::Storage;
@@ -50,6 +50,11 @@ pub async fn store(store: &Store, node: &str, report: Report) -> Result<(), Cont
         Report::Move { id, progress } => {
             store
                 .update(|tx| note_progress(tx, node, &id, progress))
+                .await
+        }
+        Report::Watched { watch, finding } => {
+            store
+                .update(|tx| note_finding(tx, node, &watch, finding))
                 .await
         }
     };

@@ -15,6 +15,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::content::Description;
+use crate::watches::Watches;
 
 /// The name under which a move holds a volume.
 pub const USER: &str = "move";
@@ -31,6 +32,7 @@ pub struct Context {
     pub assignments: watch::Sender<Assignments>,
     /// Of the moves that this node is the source of, by id.
     pub progress: watch::Sender<BTreeMap<String, Progress>>,
+    pub watches: Watches,
     /// Limits how many of them copy at full speed.
     pub copies: Semaphore,
     /// Held while a volume is replaced, so that it is not reported as removed in between.

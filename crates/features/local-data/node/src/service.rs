@@ -10,6 +10,7 @@ use tokio::sync::Semaphore;
 use tonic::Status;
 
 use crate::context::Context;
+use crate::watches::Watches;
 use crate::{session, target};
 
 /// More would only share the same disk and link, and lengthen the last rounds.
@@ -27,6 +28,7 @@ pub fn start(agent: &ServiceContext<'_>, status: StatusHandle) -> Arc<dyn NodeSe
         stop: Default::default(),
         assignments: Default::default(),
         progress: Default::default(),
+        watches: Watches::new(agent.engine),
         copies: Semaphore::new(CONCURRENT_COPIES),
         renaming: Default::default(),
         reported: Default::default(),
@@ -52,5 +54,6 @@ impl NodeService for Context {
 
     async fn stop(&self) {
         self.stop.cancel();
+        self.watches.assign(&Default::default());
     }
 }

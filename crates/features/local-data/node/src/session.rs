@@ -18,6 +18,7 @@ use crate::content::Description;
 use crate::context::Context;
 use crate::{content, source, target};
 
+const FINDING_RETRY_PAUSE: Duration = Duration::from_secs(2);
 /// The managers give up a move whose source is silent.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(30);
 /// No event says that a user has linked or mounted the directory of an empty volume.
@@ -30,6 +31,7 @@ pub async fn run(context: &Arc<Context>, session: &ManagerSession) -> Ended {
     tokio::select! {
         ended = listen(context, session) => ended,
         ended = report(context, &session.channel) => ended,
+        ended = report_findings(context, &session.channel) => ended,
     }
 }
 
@@ -76,6 +78,7 @@ async fn listen(context: &Arc<Context>, session: &ManagerSession) -> Ended {
 
 fn apply(context: &Arc<Context>, assignments: Assignments) {
     let moves = assignments.moves.clone();
+    context.watches.assign(&assignments.watches);
     context.assignments.send_replace(assignments);
     for (id, assignment) in moves {
         let (context, is_source) = (
@@ -199,6 +202,22 @@ async fn has_lost_directory(context: &Context, name: &str) -> Result<bool, Statu
     let name = name.to_owned();
     let checked = spawn_blocking(move || content::has_lost_directory(&volumes, &name));
     checked.await.map_err(internal)
+}
+
+/// A finding is kept until the managers have stored it.
+async fn report_findings(context: &Context, channel: &Channel) -> Ended {
+    loop {
+        let (watch, finding) = context.watches.next_finding().await;
+        let report = Report::Watched {
+            watch: watch.clone(),
+            finding,
+        };
+        // A leader of an earlier release refuses it, which must not stop the other reports.
+        match send(channel, report).await {
+            Ok(_) => context.watches.forget_finding(&watch),
+            Err(_) => tokio::time::sleep(FINDING_RETRY_PAUSE).await,
+        }
+    }
 }
 
 /// One loop sends both, so that the managers know that a volume is gone when they hear that it is set aside.

@@ -1,5 +1,10 @@
 //! Compares one window of an image in use with its replica, to find changes that no write explains.
 
+use std::fs;
+use std::io::{self, Write as _};
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::Path;
+
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
@@ -50,6 +55,29 @@ pub fn checksums(image: &mut ImageReader, chunks: &[Range]) -> Vec<Checksum> {
         }
     };
     chunks.iter().map(checksum).collect()
+}
+
+/// Copies the chunks at these offsets, of one window, into files in `dir` that are named by their offsets. They are on disk
+/// when this returns. A chunk that cannot be read has nothing to keep.
+pub fn keep(image: &Path, offsets: &[u64], dir: &Path) -> io::Result<()> {
+    let mut image = ImageReader::open(image)?;
+    let window = chunks(offsets.first().copied().unwrap_or_default(), image.size()?);
+    fs::DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(dir)?;
+    for chunk in window
+        .iter()
+        .filter(|chunk| offsets.contains(&chunk.offset))
+    {
+        if let Ok(data) = image.read(*chunk) {
+            let mut file = fs::File::create(dir.join(chunk.offset.to_string()))?;
+            file.write_all(data)?;
+            file.sync_all()?;
+        }
+    }
+    let mut created = dir.ancestors().take(3);
+    created.try_for_each(|dir| fs::File::open(dir)?.sync_all())
 }
 
 /// `written` must have all writes from the replica's snapshot until `own` was read.

@@ -63,7 +63,7 @@ fn adopt(tx: &mut Tx, held: &VolumeAssignment) -> Result<(), TxError> {
     }
     let driver = Some(Driver {
         name: DRIVER.to_owned(),
-        options: held.options.clone(),
+        options: held.given_options(),
     });
     if let Some(stored) = tx.volume(&held.id) {
         if read(stored).is_none_or(|(stored, _)| age(&stored) >= age(&held.replica_set)) {

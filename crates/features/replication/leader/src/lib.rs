@@ -133,6 +133,10 @@ impl ReplicatedVolumes {
             if let Some(why) = failover::obstacle(&self.store.view(), volume.name(), &replica_set) {
                 status["NoFailover"] = why.into();
             }
+            let sync = replica_set::options_of(volume).map(|options| options.sync);
+            status["Synchronous"] = sync
+                .is_some_and(|sync| sync != skep_lease::SyncMode::Off)
+                .into();
             if copies == 1 {
                 status["NoFailover"] = "it has no replica: copies=1".into();
             }
@@ -220,13 +224,17 @@ fn read(volume: &Volume) -> Option<(ReplicaSet, u8)> {
 fn assignment_of(volume: &Volume) -> Option<VolumeAssignment> {
     let spec = volume.spec.as_ref()?;
     let state = ReplicaSet::of(volume).transpose()?;
+    let mut options = spec.driver.as_ref()?.options.clone();
+    if state.as_ref().is_ok_and(|state| state.is_sync_by_default) {
+        options.insert("sync".to_owned(), true.to_string());
+    }
     Some(VolumeAssignment {
         is_unreadable: state.is_err(),
         replica_set: state.unwrap_or_default(),
         id: volume.id.clone(),
         name: volume.name().to_owned(),
         labels: spec.annotations.as_ref()?.labels.clone(),
-        options: spec.driver.as_ref()?.options.clone(),
+        options,
         is_removed: volume.pending_delete,
     })
 }

@@ -113,6 +113,12 @@ impl ReplicatedVolumes {
                 found.extend(risks::nearly_full(volume, &report));
                 found.extend(risks::damage(volume, &replica_set, &report));
             }
+            found.extend(risks::awaited_sync(
+                &view,
+                volume,
+                &replica_set,
+                &self.reports(&volume.id),
+            ));
             if copies > 1 && replica_set.is_made && !all.contains_key(&volume.id) {
                 found.extend(risks::of_failover(&view, volume, &replica_set));
             }

@@ -1,6 +1,6 @@
 //! The problems that a volume can have although its replicas are up to date.
 
-use skep_lease::messages::Report;
+use skep_lease::messages::{Report, Reports};
 use skep_lease::replica_set::driver_of;
 use skep_lease::{DRIVER, ReplicaSet};
 use skep_manager::volumes::replicated as nodes;
@@ -43,6 +43,38 @@ pub(super) fn nearly_full(volume: &Volume, report: &Report) -> Option<Problem> {
     })
 }
 
+/// A volume from an earlier release, which has not been switched to the default mode yet.
+pub(super) fn awaited_sync(
+    view: &View,
+    volume: &Volume,
+    replica_set: &ReplicaSet,
+    reports: &Reports,
+) -> Option<Problem> {
+    let service = nodes::service_with(view, volume.name(), None);
+    let service = service.filter(|_| nodes::awaits_default_mode(view, volume))?;
+    let unable = replica_set.members.iter().find(|member| {
+        reports
+            .get(&member.node)
+            .is_some_and(|report| !report.can_be_synchronous)
+    });
+    let remedy = match (nodes::check_sync(view), unable) {
+        (Err(why), _) => why,
+        (Ok(()), Some(member)) => format!(
+            "{} needs this version of skep, a disk with direct I/O, and a path without a relay. Otherwise give the option sync=false",
+            member.host
+        ),
+        (Ok(()), None) => format!(
+            "`docker service update --force {}` makes it synchronous. To keep it as it is, give the option sync=false",
+            service.name()
+        ),
+    };
+    let why = "a failover loses its last commits".to_owned();
+    Some(Problem {
+        advice: remedy,
+        ..about(volume, Level::Bad, "mode", "is asynchronous", why)
+    })
+}
+
 /// What the primary has found by scrubbing.
 pub(super) fn damage(
     volume: &Volume,
@@ -55,7 +87,10 @@ pub(super) fn damage(
         match (replica.scrub.unreadable_bytes, replica.scrub.repaired_bytes) {
             (0, 0) => None,
             (0, bytes) => Some(format!(
-                "up to {bytes} bytes differed on {host}, and were copied from {primary} again"
+                "up to {bytes} bytes differed on {host}, which gets them from {primary} again after it has saved its own in \
+                 DATA-ROOT/volumes/{}/{}",
+                volume.name(),
+                skep_lease::messages::OVERWRITTEN_DIR
             )),
             (bytes, _) => Some(format!("up to {bytes} bytes cannot be read on {primary}")),
         }

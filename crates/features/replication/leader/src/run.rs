@@ -7,12 +7,12 @@ use std::time::Duration;
 use skep_lease::VolumeRecord as _;
 use skep_lease::messages::Report;
 use skep_lease::plan::{NodeFacts, Situation, Surroundings};
-use skep_lease::{ReplicaSet, group, replica_set};
+use skep_lease::{Member, ReplicaSet, group, replica_set};
 use skep_manager::support::{Feasibility, affects_tasks, availability, meets_constraints};
 use skep_manager::volumes::restored::RestoredNodes;
 use skep_manager::volumes::{VolumeUsers, replicated as nodes};
 use skep_objects::swarmkit::node_spec::Availability;
-use skep_objects::swarmkit::{Node, Task, TaskState, node_status::State};
+use skep_objects::swarmkit::{Node, Task, TaskState, Volume, node_status::State};
 use skep_store::records::Record as _;
 use skep_store::{Event, Object, StoreObject as _, Tx, TxError, View};
 use skep_supervisor::StatusHandle;
@@ -150,6 +150,7 @@ impl Planner {
         let task = task.map(|task| &**task);
         let mut next = replica_set.clone();
         next.siblings = siblings(view, id, task, &replica_set);
+        next.is_sync_by_default |= self.can_become_synchronous(view, volume, &replica_set);
         let shared = shared_nodes(view, id, &next).unwrap_or_default();
         let situation = Situation {
             shared: &shared,
@@ -166,6 +167,49 @@ impl Planner {
         };
         let next = situation.next(next);
         (next != Some(replica_set)).then_some(next)
+    }
+
+    /// Whether a volume from an earlier release can get the default mode now, which needs a remount.
+    fn can_become_synchronous(
+        &self,
+        view: &View,
+        volume: &Volume,
+        replica_set: &ReplicaSet,
+    ) -> bool {
+        if !nodes::awaits_default_mode(view, volume) {
+            return false;
+        }
+        let tasks = || {
+            self.users
+                .of(&volume.id)
+                .filter_map(|(task, _)| view.task(task))
+        };
+        let is_stopping = |task: &&Arc<Task>| task.wanted_state() > TaskState::Complete;
+        // The task of a primary that has failed counts as running for a long time.
+        let is_stopped_on_purpose = tasks().filter(is_stopping).any(|task| {
+            task.observed_state() == TaskState::Running
+                && replica_set.primary() == Some(task.node_id.as_str())
+        }) && tasks()
+            .all(|task| is_stopping(&task) || task.observed_state() <= TaskState::Ready);
+        let is_unused = nodes::service_with(view, volume.name(), None).is_none_or(|service| {
+            let mut own = view.tasks_by_service(&service.id);
+            own.all(|task| task.wanted_state() > TaskState::Complete && task.has_stopped())
+        });
+        let reports = self.copies.reports(&volume.id);
+        let is_able = |member: &Member| {
+            view.node(&member.node)
+                .is_some_and(|node| nodes::state(node) == State::Ready)
+                && reports
+                    .get(&member.node)
+                    .is_some_and(|report| report.can_be_synchronous)
+        };
+        (is_stopped_on_purpose || is_unused)
+            && replica_set.conversion.is_none()
+            && replica_set
+                .members
+                .iter()
+                .all(|member| member.is_leaving || is_able(member))
+            && nodes::check_sync(view).is_ok()
     }
 
     fn is_due(&self, view: &View, id: &str) -> bool {

@@ -244,6 +244,22 @@ impl Link {
         };
         self.missing.add_all(&self.follower.take_all()?);
         let findings = scrub::compare(&chunks, &own, &replica, &self.missing);
+        if !findings.differing.is_empty() {
+            // The replica may have the right data, so it is not overwritten before that is saved.
+            let differing = chunks
+                .iter()
+                .filter(|chunk| findings.differing.overlaps(**chunk));
+            let keep = Call::Keep {
+                volume: self.volume.id.clone(),
+                offsets: differing.map(|chunk| chunk.offset).collect(),
+            };
+            if !matches!(
+                wire.send(&keep).and_then(|()| wire.answer()),
+                Ok(Answer::Ready)
+            ) {
+                return Ok(findings);
+            }
+        }
         self.missing.add_all(&findings.differing);
         self.subscription
             .take_if(|_| !findings.differing.is_empty());

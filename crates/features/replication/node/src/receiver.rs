@@ -6,10 +6,12 @@ use std::sync::Arc;
 use skep_blocks::{
     Base, ImageReader, InPlaceWriter, Parcel, ReplicaError, ReplicaImage, Snapshot, hashes, scrub,
 };
+use skep_lease::messages::OVERWRITTEN_DIR;
 use skep_rpc::BlockingLink;
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
+use super::context::wall_clock;
 use super::lease;
 use super::volume::{AllVolumes, Volume};
 use super::wire::{Answer, Call, IMAGE_TIMEOUT, STALL_TIMEOUT, out_of_turn};
@@ -74,6 +76,20 @@ fn answer(wire: &mut BlockingLink, node: &str, all: &AllVolumes) -> io::Result<A
                 replica.snapshot(),
                 scrub::checksums(&mut image, &chunks),
             ))
+        }
+        Call::Keep { volume, offsets } => {
+            let volume = find(&volume)?;
+            admit(&volume, node)?;
+            let _files = volume.files.lock();
+            if !volume.has_space(scrub::WINDOW) {
+                return Err(io::Error::other(
+                    "its disk has no space for the blocks that a scrub would overwrite",
+                ));
+            }
+            let dir = volume.place.dir();
+            let kept = dir.join(OVERWRITTEN_DIR).join(wall_clock().to_string());
+            scrub::keep(&ReplicaImage::at(&dir).image(), &offsets, &kept)?;
+            Ok(Answer::Ready)
         }
         _ => Err(out_of_turn()),
     }

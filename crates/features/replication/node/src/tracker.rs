@@ -51,7 +51,7 @@ impl Tracker {
             let mirror = Mirror::mount(&volume.mirror_socket(), &image, &data);
             return mirror
                 .map(Self::Mirror)
-                .map_err(|error| format!("cannot mount it with FUSE and direct I/O: {error}"));
+                .map_err(|error| format!("cannot mount it with FUSE and direct I/O, which only the option sync=false does without: {error}"));
         }
         let mut watched = Err(io::Error::other("there is no device"));
         let mounted = image_disk::mount(&image, &data, |device| {

@@ -49,6 +49,11 @@ pub(super) enum Call {
         volume: String,
         offset: u64,
     },
+    /// Save these chunks of the replica, which the next round overwrites. Earlier releases refuse it.
+    Keep {
+        volume: String,
+        offsets: Vec<u64>,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -211,7 +211,14 @@ fn assert_features_work(host: &Host) {
     });
     await_text(host, PAGES, "page page page");
     push(host);
-    await_text(host, "skep swarm doctor >&2 && echo healthy", "healthy");
+    // The database's volume is asynchronous until its task restarts.
+    eventually("the doctor finds no other problem", || {
+        let found = host.skep(&["swarm", "doctor", "--format", "json"]).stdout;
+        let all: Vec<serde_json::Value> = serde_json::from_str(&found).unwrap_or_default();
+        let mut problems = all.iter().filter(|it| it["Level"] == "problem");
+        let is_expected = problems.all(|it| it.to_string().contains("is asynchronous"));
+        (is_expected && !all.is_empty()).then_some(()).ok_or(found)
+    });
 }
 
 /// A hardened swarm has autolock and encryption from the start.
@@ -244,11 +251,8 @@ fn upgrade_under_load(is_hardened: bool) {
     let templates = sh(host, specs).ok();
     deploy(host, PROGRAM);
     assert_eq!(sh(host, specs).ok(), templates);
-    assert_features_work(host);
 
-    if !is_hardened {
-        sh(host, "skep swarm update --encrypt").ok();
-    }
+    // The leader does this by itself, when the upgrade is final.
     let doctor = "skep swarm doctor --all";
     await_text(host, doctor, "all traffic between nodes is encrypted");
     assert_features_work(host);
@@ -259,6 +263,12 @@ fn upgrade_under_load(is_hardened: bool) {
     assert!(load.answered() > 100);
     assert_eq!(sh(host, CONTAINERS).ok(), before);
     assert_eq!(database::await_standby(&cluster, &writers), primary);
+    let is_synchronous = || database::status(host, database::VOLUME)["Synchronous"] == true;
+    assert!(!is_synchronous());
+    writers.await_restart(|| _ = sh(host, "skep service update -d --force shop_db").ok());
+    let primary = database::await_standby(&cluster, &writers);
+    assert!(is_synchronous());
+    await_text(host, "skep swarm doctor >&2 && echo healthy", "healthy");
     database::check_nothing_lost(&cluster.hosts[primary], &writers, &BTreeSet::new()).unwrap();
     for host in &mut cluster.hosts {
         host.adopt_upgraded_daemon().unwrap();

@@ -30,7 +30,7 @@ use skep_objects::skep_v1::{EndpointsMessage, NetworkEndpoints};
 use skep_objects::swarmkit::node_spec::Availability;
 use skep_objects::swarmkit::task_spec::Runtime;
 use skep_objects::swarmkit::{EncryptionKey, Node, NodeDescription, Task};
-use skep_objects::{DATA_PATH_LABEL, SOURCE_ADDRS_LABEL, UPGRADE_PENDING_LABEL};
+use skep_objects::{DATA_PATH_LABEL, SOURCE_ADDRS_LABEL};
 use skep_supervisor::Supervisor;
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard, watch};
 use tracing::{debug, warn};
@@ -53,9 +53,11 @@ pub struct EngineExecutorConfig {
     pub extras: AllowedExtras,
     /// Lists each paused task as a degraded background service.
     pub supervisor: Supervisor,
-    /// Whether the daemon with this data root can still be rolled back to its previous program.
-    pub is_upgrade_pending: Option<fn(&Path) -> bool>,
+    pub state_labels: &'static [StateLabel],
 }
+
+/// An engine label, and the check of the data root that says whether the node has it now, with the value `true`.
+pub type StateLabel = (&'static str, fn(&Path) -> bool);
 
 /// An [`Executor`] that uses an [`Engine`]. Clones are cheap.
 #[derive(Clone, Debug)]
@@ -70,7 +72,7 @@ struct Host {
     puller: Puller,
     extras: AllowedExtras,
     supervisor: Supervisor,
-    is_upgrade_pending: Option<fn(&Path) -> bool>,
+    state_labels: &'static [StateLabel],
     volumes: NodeVolumes,
     volume_tasks: Arc<VolumeTasks>,
     removed_writers: RemovedWriters,
@@ -105,7 +107,7 @@ impl EngineExecutor {
             puller: Puller::new(images, config.prefer_local_images),
             extras: config.extras,
             supervisor: config.supervisor,
-            is_upgrade_pending: config.is_upgrade_pending,
+            state_labels: config.state_labels,
             live: Mutex::default(),
             busy_tasks: watch::Sender::default(),
             plugin_tasks: Mutex::default(),
@@ -206,14 +208,12 @@ impl Executor for EngineExecutor {
             engine.labels.insert(label, obstacle);
         }
         let data_root = &self.host.engine.config().data_root;
-        if let Some(engine) = &mut description.engine
-            && self
-                .host
-                .is_upgrade_pending
-                .is_some_and(|check| check(data_root))
-        {
-            let label = UPGRADE_PENDING_LABEL.to_owned();
-            engine.labels.insert(label, true.to_string());
+        for (label, applies) in self.host.state_labels {
+            if let Some(engine) = &mut description.engine
+                && applies(data_root)
+            {
+                engine.labels.insert((*label).to_owned(), true.to_string());
+            }
         }
         report_source_addresses(&mut description);
         description

@@ -55,6 +55,8 @@ pub struct Claim {
     pub abandoned_copies: BTreeSet<String>,
     /// A dockerd has placed the slot, so it may have left older copies on other nodes.
     pub is_inherited: bool,
+    /// The node reported writes to host paths when it got its last task. For when the node is removed.
+    pub is_watched: bool,
 }
 
 /// The slot's latest tasks on the claim's node, if they have all failed to start.

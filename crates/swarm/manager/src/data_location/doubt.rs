@@ -5,8 +5,7 @@ use std::time::Duration;
 use skep_objects::local_data::storage::Storage;
 use skep_objects::swarmkit::{Task, TaskState, node_status::State};
 use skep_objects::volume_moves::Content;
-use skep_store::records::NamedRecord as _;
-use skep_store::{Tx, TxError, View};
+use skep_store::{Tx, View};
 
 use super::claim::Claim;
 use super::inventory::Inventory;
@@ -39,24 +38,20 @@ pub fn is_in_doubt(view: &View, slot: &DataSlot, claim: &Claim) -> bool {
         .any(|task| task.node_id == *claim.node && has_run_since(task))
 }
 
-/// Ends the doubt about a claim whose task has kept running since the restore. Otherwise it would return at the task's next start.
-pub fn confirm(tx: &mut Tx, mut claim: Claim) -> Result<(), TxError> {
+/// Whether a doubted claim's task has kept running since the restore. The doubt can end then, or it would return at the task's next start.
+#[must_use]
+pub fn is_confirmed(tx: &Tx, claim: &Claim) -> bool {
     let now = tx.now().seconds;
     let is_settled = claim
         .doubted
         .is_some_and(|at| now > at + CORRECTION_SECONDS);
-    let Some(slot) = is_settled.then(|| DataSlot::of_claim(tx, &claim)).flatten() else {
-        return Ok(());
+    let Some(slot) = is_settled.then(|| DataSlot::of_claim(tx, claim)).flatten() else {
+        return false;
     };
-    let has_reported = match tx.node(&claim.node) {
-        Some(node) => state(node) == State::Ready && !Inventory::is_due(tx, node)?,
-        None => false,
-    };
-    if !has_reported || is_in_doubt(tx, &slot, &claim) {
-        return Ok(());
-    }
-    claim.doubted = None;
-    claim.put(tx)
+    let has_reported = tx.node(&claim.node).is_some_and(|node| {
+        state(node) == State::Ready && Inventory::is_due(tx, node).is_ok_and(|is_due| !is_due)
+    });
+    has_reported && !is_in_doubt(tx, &slot, claim)
 }
 
 /// Why the slot's task waits until it is known which copy is its data. A claim that is in doubt is compared with the nodes first.

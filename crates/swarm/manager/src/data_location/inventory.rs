@@ -50,6 +50,30 @@ pub struct PathSearch {
     pub answers: BTreeMap<String, Option<Content>>,
 }
 
+/// A node has once found this host path on a file system that other nodes can have too.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SharedPath {
+    /// A path, or the name of a volume whose files are at one.
+    pub source: String,
+}
+
+impl Record for SharedPath {
+    const KIND: &str = "skep.shared-path";
+    type Encoding = Json;
+}
+
+impl NamedRecord for SharedPath {
+    fn name(&self) -> String {
+        prefix("shared-path", &self.source)
+    }
+}
+
+impl SharedPath {
+    pub(super) fn is_known(view: &View, source: &str) -> bool {
+        Self::exists(view, &prefix("shared-path", source))
+    }
+}
+
 impl Record for NodeVolume {
     const KIND: &str = "skep.node-volume";
     type Encoding = Json;

@@ -2,6 +2,7 @@
 //!
 //! - [`mounts`] gathers the facts about a slot's mounts, and [`slot`] has those that are local.
 //! - [`claim`] stores their node, and [`inventory`] what the nodes have.
+//! - [`writes`] makes data of the host paths that tasks have written to.
 //! - [`search`] finds data that a slot has no claim on yet, once `reports` has no node to wait for.
 //! - [`placement`] tells the scheduler where a task has to run, and [`recording`] stores where it went.
 //! - [`waiting`] says how long a task waits for data that is missing, and how to end that.
@@ -33,3 +34,4 @@ pub mod search;
 pub mod slot;
 pub mod takeover;
 pub mod waiting;
+pub mod writes;

@@ -8,7 +8,7 @@ use skep_store::{StoreObject as _, View};
 use skep_template::task::TaskContext;
 
 use super::claim::Claim;
-use super::inventory::NodeVolume;
+use super::inventory::{NodeVolume, SharedPath};
 use super::names::is_path;
 use crate::volumes::replicated::named;
 
@@ -25,6 +25,20 @@ pub struct DataUse {
     pub is_shared: bool,
     /// A node that lacks it creates it empty, and does not reject the task.
     pub is_created: bool,
+    /// What is known about the writes to a host path.
+    pub writes: Writes,
+}
+
+/// What decides whether a host path is data, unless a label does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Writes {
+    /// No node has reported one. This is also the value for what is no host path.
+    Unseen,
+    Seen,
+    /// The slot's node does not report writes, because it runs dockerd or an earlier skep.
+    Presumed,
+    /// They do not count, because other nodes see them too.
+    Shared,
 }
 
 impl DataUse {
@@ -89,7 +103,7 @@ impl<'a> SlotMounts<'a> {
     pub fn use_of(&self, mount: &Mount) -> DataUse {
         let (storage, template) = Storage::of_mount(mount);
         let is_listed = self.policy.lists(template) || self.policy.lists(&mount.source);
-        let mut data = self.classify(template, storage, !mount.readonly, is_listed);
+        let mut data = self.classify(template, storage, Some(mount), is_listed);
         let bind = mount.bind_options.as_ref();
         data.is_created |= bind.is_some_and(|options| options.createmountpoint);
         data
@@ -111,7 +125,7 @@ impl<'a> SlotMounts<'a> {
                 } else {
                     Storage::Volume
                 };
-                self.classify(source, storage, false, true)
+                self.classify(source, storage, None, true)
             })
     }
 
@@ -119,14 +133,22 @@ impl<'a> SlotMounts<'a> {
         &self,
         template: &str,
         declared: Storage,
-        is_written: bool,
+        mount: Option<&Mount>,
         is_listed: bool,
     ) -> DataUse {
         let source = expand(self.service, self.number, template);
-        let (storage, is_claimed) = match declared {
+        let is_written = mount.is_some_and(|mount| !mount.readonly);
+        let (storage, mut is_claimed) = match declared {
             Storage::Volume => self.facts_of_volume(&source),
             other => (other, false),
         };
+        let mut writes = Writes::Unseen;
+        if storage == Storage::HostPath {
+            let is_watched =
+                !is_listed && mount.is_some_and(|mount| self.policy.watches_writes(mount));
+            writes = self.writes_to(&source, is_watched);
+            is_claimed = matches!(writes, Writes::Seen | Writes::Presumed);
+        }
         let mut kind = self.policy.kind(&MountFacts {
             source: template,
             storage,
@@ -145,7 +167,29 @@ impl<'a> SlotMounts<'a> {
             is_written,
             is_shared: is_listed,
             is_created: is_listed || !is_path(&source),
+            writes,
             source,
+        }
+    }
+
+    fn writes_to(&self, source: &str, is_watched: bool) -> Writes {
+        if SharedPath::is_known(self.view, source) {
+            return Writes::Shared;
+        }
+        let Ok(stored) = Claim::stored(self.view, source, self.service.name(), self.number) else {
+            // As data, its tasks wait until the record can be read.
+            return Writes::Presumed;
+        };
+        let Some(claim) = stored.and_then(|claim| claim.effective(self.view)) else {
+            return Writes::Unseen;
+        };
+        let node = self.view.node(&claim.node);
+        if claim.is_data {
+            Writes::Seen
+        } else if is_watched && node.map_or(!claim.is_watched, |node| node.lacks_write_watches()) {
+            Writes::Presumed
+        } else {
+            Writes::Unseen
         }
     }
 

@@ -25,6 +25,7 @@ pub fn note_assignment(tx: &mut Tx, slot: &DataSlot, task: &Task) -> Result<(), 
 
 fn note(tx: &mut Tx, slot: &DataSlot, data: &DataUse, task: &Task) -> Result<(), TxError> {
     let node = task.node_id.as_str();
+    let is_watched = data.is_host_path && tx.node(node).is_some_and(|it| !it.lacks_write_watches());
     let stored = stored_claim(tx, slot, data)?;
     let mut previous = valid(tx, slot.claim(tx, &data.source)?)?;
     let failed = stored.filter(|stored| Some(stored) != previous.as_ref());
@@ -36,6 +37,7 @@ fn note(tx: &mut Tx, slot: &DataSlot, data: &DataUse, task: &Task) -> Result<(),
         previous.tentative = None;
         previous.doubted = None;
         previous.is_data |= slot.keeps_as_data(data);
+        previous.is_watched |= is_watched && previous.node == node;
     }
     let mut claim = match &previous {
         Some(previous) if previous.node == node && previous.vanished.is_none() => {
@@ -57,6 +59,7 @@ fn note(tx: &mut Tx, slot: &DataSlot, data: &DataUse, task: &Task) -> Result<(),
         previous.failed_starts = FailedStarts::default();
     }
     tried.insert(node.to_owned());
+    claim.is_watched = is_watched;
     claim.tentative = Some(Tentative {
         task: task.id.clone(),
         has_failed: false,

@@ -11,7 +11,7 @@ use skep_objects::{LOST_AFTER_LABEL, ONE_OFF_LABEL};
 use skep_store::{StoreObject as _, View};
 
 use super::claim::Claim;
-use super::mounts::{DataUse, SlotMounts, expand, task_slot};
+use super::mounts::{DataUse, SlotMounts, Writes, expand, task_slot};
 use super::names::{Read, is_group};
 use crate::named::{labels, labels_of_swarm};
 use crate::transitions::is_live;
@@ -90,9 +90,12 @@ impl DataSlot {
             .any(|data| data.is_data() && !is_group(&data.source))
     }
 
-    /// Whether its claim on this is to count as data from now on. Scaling down does not make data of the surplus slots' volumes.
+    /// Whether its claim on this is to count as data from now on. Scaling down does not make data of the surplus slots' volumes,
+    /// and a node that cannot tell whether a path was written can do so after its upgrade.
     pub(super) fn keeps_as_data(&self, data: &DataUse) -> bool {
-        data.is_data() && Some(self.number) <= replicas(&self.service)
+        data.is_data()
+            && data.writes != Writes::Presumed
+            && Some(self.number) <= replicas(&self.service)
     }
 
     /// Whether a task of another slot of the service is on the node.
@@ -182,7 +185,16 @@ pub fn single_writer_source(view: &View, service: &Service) -> Option<String> {
     let spec = service.spec.as_ref()?.task.as_deref();
     let slot = SlotMounts::new(view, service, 1, spec);
     let found = mounts(spec).iter().find(|mount| {
-        policy.is_only_writer(mount) && slot.use_of(mount).kind != kind::MountKind::NotLocal
+        let data = slot.use_of(mount);
+        let may_have_data = match data.kind {
+            kind::MountKind::NotLocal => false,
+            // Nobody watches a shared file system for writes.
+            kind::MountKind::Preferred if data.is_host_path => {
+                data.writes == Writes::Shared && !policy.lists_nothing()
+            }
+            kind::MountKind::Preferred | kind::MountKind::Movable | kind::MountKind::Fixed => true,
+        };
+        policy.is_only_writer(mount) && may_have_data
     });
     found.map(|mount| mount.source.clone())
 }

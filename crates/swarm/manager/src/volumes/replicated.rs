@@ -3,8 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use skep_lease::{DRIVER, Member, OBSTACLE_LABEL, ReplicaSet, VolumeRecord as _, replica_set};
-use skep_objects::swarmkit::{Mount, Node, Service, Volume, mount, node_status};
+use skep_lease::{
+    DRIVER, Member, OBSTACLE_LABEL, ReplicaSet, SyncMode, VolumeOptions, VolumeRecord as _,
+    replica_set,
+};
+use skep_objects::data_format;
+use skep_objects::swarmkit::{Mount, Node, Service, ServiceSpec, Volume, mount, node_status};
+use skep_store::records::formats::DataFormat;
 use skep_store::{StoreObject as _, Tx, TxError, View};
 
 /// The replicated volume that has this name.
@@ -132,6 +137,52 @@ pub fn architectures_for(view: &View, copies: u8) -> Result<Vec<String>, String>
     ))
 }
 
+/// Whether all managers keep the mode that one of them chooses for a volume. One of 0.3.0 would drop it.
+pub fn keeps_default_mode(view: &View) -> bool {
+    DataFormat::of(view) > data_format::OLDEST
+}
+
+/// The options of the replicated volumes that a spec mounts, with their names.
+pub fn mounted_options<'a>(view: &View, spec: &'a ServiceSpec) -> Vec<(&'a str, VolumeOptions)> {
+    let mounts = replica_set::mounts(spec.task.as_deref()).iter();
+    let volumes = mounts.filter(|mount| mount.r#type() == mount::Type::Volume);
+    let options = |name: &'a str| Some((name, replica_set::options_of(named(view, name)?)?));
+    volumes.filter_map(|mount| options(&mount.source)).collect()
+}
+
+/// Whether the user wants this volume asynchronous. All volumes of its task are then, unless they say otherwise.
+pub fn is_asynchronous_by_choice(options: &VolumeOptions) -> bool {
+    options.sync == SyncMode::Off && !options.leaves_sync_open
+}
+
+/// Whether the volume is asynchronous although no user has chosen that, because it is from an earlier release.
+pub fn awaits_default_mode(view: &View, volume: &Volume) -> bool {
+    let is_open =
+        |options: VolumeOptions| options.leaves_sync_open && options.sync == SyncMode::Off;
+    let follows_sibling = || {
+        let spec =
+            service_with(view, volume.name(), None).and_then(|service| service.spec.as_ref());
+        let siblings = spec
+            .map(|spec| mounted_options(view, spec))
+            .unwrap_or_default();
+        // They outlast the service.
+        let stored = ReplicaSet::of(volume)
+            .ok()
+            .flatten()
+            .into_iter()
+            .flat_map(|it| it.siblings);
+        let stored = stored.filter_map(|id| replica_set::options_of(view.volume(&id)?));
+        let mut all = siblings
+            .into_iter()
+            .map(|(_, options)| options)
+            .chain(stored);
+        all.any(|options| is_asynchronous_by_choice(&options))
+    };
+    replica_set::options_of(volume).is_some_and(is_open)
+        && keeps_default_mode(view)
+        && !follows_sibling()
+}
+
 /// Refuses the option `sync` unless every node that may get the volume supports it.
 pub fn check_sync(view: &View) -> Result<(), String> {
     match view
@@ -139,7 +190,7 @@ pub fn check_sync(view: &View) -> Result<(), String> {
         .find(|it| blocker(it).is_none() && it.lacks_sync_volumes())
     {
         Some(node) => Err(format!(
-            "{} does not support the option sync: provide /dev/fuse and restart its daemon",
+            "{} does not support the option sync: provide /dev/fuse and restart its daemon, or give the option sync=false",
             host(node)
         )),
         None => Ok(()),

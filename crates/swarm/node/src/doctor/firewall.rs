@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use skep_agent::IMAGE_PORT;
+use skep_objects::encryption::SPARE_PORT;
 use skep_objects::swarmkit::Peer;
 
 use super::finding::{Finding, Level};
@@ -55,7 +56,7 @@ impl SwarmPorts {
         let [open, encrypted] = self.of_overlays();
         if self.is_encrypted {
             return format!(
-                "open {managers} on managers, and {encrypted}/udp on all nodes that are not behind NAT. \
+                "open {managers} on managers, and {encrypted}/udp or {SPARE_PORT}/udp on all nodes that are not behind NAT. \
                  `skep swarm doctor` on a manager tests the connections"
             );
         }

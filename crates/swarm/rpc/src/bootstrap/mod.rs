@@ -22,7 +22,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
 use tracing::debug;
 
-pub use self::tunnel_trial::TunnelTrial;
+pub use self::tunnel_trial::{TunnelTrial, Visits};
 pub use self::unlock_key::fetch_unlock_key;
 use self::unlock_key::{unlock_key_from, with_unlock_key};
 use crate::client::{self, CALL_TIMEOUT, ConnectError, DIAL_TIMEOUT};

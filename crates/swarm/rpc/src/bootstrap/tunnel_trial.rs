@@ -1,12 +1,18 @@
-//! A node gets its first certificate in an encrypted swarm only after it has opened the tunnel for a trial.
+//! A node gets its first certificate in an encrypted swarm only after it has tried the tunnel.
 //!
-//! It learns the port from the CA's first refusal. So a node whose tunnel cannot be opened never becomes a member.
+//! It learns the port from the CA's first refusal. So a node whose tunnel does not work never becomes a member.
+
+use std::sync::Arc;
 
 use skep_objects::encryption::JOIN_METADATA;
+use skep_objects::skep_v1::{VisitRequest, VisitResponse};
 use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::{Code, Status};
 
-use super::BootstrapError;
+use super::{BootstrapError, SAN_CA, with_deadline};
+use crate::client::{self, DIAL_TIMEOUT};
+use crate::identity::{RootBundle, tls};
+use crate::skep_v1::tunnels_client::TunnelsClient;
 
 /// Followers forward a refusal's text, so the port is in there.
 const DEMAND: &str =
@@ -63,6 +69,31 @@ impl BootstrapError {
                 status.message().split_once(DEMAND)?.1.parse().ok()
             }
             _ => None,
+        }
+    }
+}
+
+/// The connection on which a host without a certificate asks to be a guest of the managers' tunnels.
+#[derive(Debug)]
+pub struct Visits(TunnelsClient);
+
+impl Visits {
+    /// Connects to the manager at `addr`.
+    pub async fn connect(addr: &str, roots: &RootBundle) -> Result<Self, BootstrapError> {
+        let config = Arc::new(tls::anonymous_client_config(roots)?);
+        let channel = client::connect_with(addr, SAN_CA, config, DIAL_TIMEOUT).await?;
+        Ok(Self(TunnelsClient::new(channel)))
+    }
+
+    /// `None` if the managers take no guests, as during an upgrade from 0.3.0.
+    pub async fn visit(
+        &mut self,
+        request: VisitRequest,
+    ) -> Result<Option<VisitResponse>, BootstrapError> {
+        match self.0.visit(with_deadline(request)).await {
+            Ok(answer) => Ok(Some(answer.into_inner())),
+            Err(status) if status.code() == Code::Unimplemented => Ok(None),
+            Err(status) => Err(BootstrapError::Rpc(status)),
         }
     }
 }

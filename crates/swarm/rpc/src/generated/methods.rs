@@ -101,4 +101,5 @@ const METHODS: &[Method] = &[
     Method { service: "skep.v1.Tunnels", name: "Attend", allowed: AllowedCallers::Members, forwarding: Forwarding::Always, streams_in: true },
     Method { service: "skep.v1.Tunnels", name: "Status", allowed: AllowedCallers::Members, forwarding: Forwarding::Always, streams_in: false },
     Method { service: "skep.v1.Tunnels", name: "Switch", allowed: AllowedCallers::Managers, forwarding: Forwarding::Always, streams_in: false },
+    Method { service: "skep.v1.Tunnels", name: "Visit", allowed: AllowedCallers::Anyone, forwarding: Forwarding::Always, streams_in: false },
 ];

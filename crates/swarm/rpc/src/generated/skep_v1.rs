@@ -621,6 +621,14 @@ pub mod tunnels_client {
         > {
             self.0.streaming("/skep.v1.Tunnels/Attend", request.into_streaming_request())
         }
+        /// Makes a host a guest of the managers for a few seconds.
+        /// @callers anyone
+        pub fn visit(
+            &mut self,
+            request: impl tonic::IntoRequest<::skep_objects::skep_v1::VisitRequest>,
+        ) -> skep_grpc::Reply<'_, ::skep_objects::skep_v1::VisitResponse> {
+            self.0.unary("/skep.v1.Tunnels/Visit", request.into_request())
+        }
         /// Turns the swarm's encryption on or off. Returns when all nodes have switched.
         /// @callers managers
         pub fn switch(
@@ -659,6 +667,15 @@ pub mod tunnels_server {
                 skep_grpc::Streaming<::skep_objects::skep_v1::TunnelReport>,
             >,
         ) -> Result<tonic::Response<Self::AttendStream>, tonic::Status>;
+        /// Makes a host a guest of the managers for a few seconds.
+        /// @callers anyone
+        async fn visit(
+            &self,
+            request: tonic::Request<::skep_objects::skep_v1::VisitRequest>,
+        ) -> Result<
+            tonic::Response<::skep_objects::skep_v1::VisitResponse>,
+            tonic::Status,
+        >;
         /// Turns the swarm's encryption on or off. Returns when all nodes have switched.
         /// @callers managers
         async fn switch(
@@ -680,6 +697,7 @@ pub mod tunnels_server {
         fn dispatch(call: skep_grpc::Call<S>) -> skep_grpc::HttpReply {
             match call.path() {
                 "/skep.v1.Tunnels/Attend" => call.streaming(S::attend),
+                "/skep.v1.Tunnels/Visit" => call.unary(S::visit),
                 "/skep.v1.Tunnels/Switch" => call.unary(S::switch),
                 "/skep.v1.Tunnels/Status" => call.unary(S::status),
                 _ => call.unimplemented(),

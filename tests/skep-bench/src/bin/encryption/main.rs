@@ -10,17 +10,15 @@ use skep_bench::cpu_ms;
 use skep_testkit::{Cluster, Host};
 
 const MANAGERS: usize = 3;
-/// The time for a new node and all others to test the paths between them.
-const JOIN_PAUSE: Duration = Duration::from_millis(1200);
 
 fn main() -> Result<()> {
     let is_quick = std::env::var_os("SKEP_BENCH_QUICK").is_some();
     traffic::measure(if is_quick { 1 } else { 5 })?;
     if is_quick {
-        measure_idle(5, 4, Duration::from_secs(1))
+        measure_idle(5, Duration::from_secs(1))
     } else {
         // WireGuard renews its sessions every two minutes.
-        measure_idle(150, 50, Duration::from_secs(120))
+        measure_idle(150, Duration::from_secs(120))
     }
 }
 
@@ -30,17 +28,6 @@ fn set_encryption(manager: &Host, is_on: bool) {
         .ok();
 }
 
-fn join_one_by_one(manager: &Host, workers: &[Host]) {
-    let token = manager.skep(&["swarm", "join-token", "-q", "worker"]).ok();
-    let address = format!("{}:2377", manager.address);
-    for worker in workers {
-        worker
-            .skep(&["swarm", "join", "--token", token.trim(), &address])
-            .ok();
-        std::thread::sleep(JOIN_PAUSE);
-    }
-}
-
 /// The share of one core that the whole machine uses during this time, in per cent.
 fn cpu_percent(period: Duration) -> f64 {
     let before = cpu_ms();
@@ -48,27 +35,20 @@ fn cpu_percent(period: Duration) -> f64 {
     (cpu_ms() - before) / period.as_secs_f64() / 10.0
 }
 
-/// Only `switched` nodes take part in the switch, and the others join afterwards. A switch tests all paths at once,
-/// which 150 nodes on two cores cannot do within its deadline.
-fn measure_idle(nodes: usize, switched: usize, period: Duration) -> Result<()> {
+fn measure_idle(nodes: usize, period: Duration) -> Result<()> {
     let settle = || std::thread::sleep(period / 4);
     // The kernel is still removing the hosts of the measurement before.
     settle();
     let empty = cpu_percent(period / 8);
     let cluster = Cluster::managers(MANAGERS)
         .workers(nodes - MANAGERS)
+        .in_plain_text()
         .start(skep_bench::program()?)?;
     settle();
     let plain = cpu_percent(period) - empty;
-    let (follower, others) = (&cluster.hosts[1], &cluster.hosts[switched..]);
-    for host in others {
-        host.skep(&["swarm", "leave"]).ok();
-        follower.skep(&["node", "rm", "--force", &host.name]).ok();
-    }
     let begun = Instant::now();
-    set_encryption(follower, true);
-    println!("{switched} nodes, the switch: {:.1?}", begun.elapsed());
-    join_one_by_one(follower, others);
+    set_encryption(&cluster.hosts[1], true);
+    println!("{nodes} nodes, the switch: {:.1?}", begun.elapsed());
     settle();
     let encrypted = cpu_percent(period) - empty;
     println!(

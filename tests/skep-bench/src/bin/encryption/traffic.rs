@@ -17,7 +17,9 @@ const PEER_ADDRESSES: [&str; 2] = ["10.99.0.1", "10.99.0.2"];
 
 /// Each measurement takes this number of seconds.
 pub fn measure(seconds: u32) -> Result<()> {
-    let cluster = Cluster::managers(MANAGERS).start(skep_bench::program()?)?;
+    let cluster = Cluster::managers(MANAGERS)
+        .in_plain_text()
+        .start(skep_bench::program()?)?;
     let (client, _) = cluster.make_client()?;
     let [near, far, _] = &cluster.hosts[..] else {
         anyhow::bail!("the cluster has three hosts");

@@ -21,7 +21,7 @@ use skep_testkit::{Cluster, Host, eventually};
 const PLAIN: &str = "{}";
 /// The kernel's share of the cost: a loop device, without replication.
 const UNREPLICATED: &str = "{driver: skep}";
-const COPIED: &str = "{driver: skep, driver_opts: {copies: '2'}}";
+const COPIED: &str = "{driver: skep, driver_opts: {copies: '2', sync: 'false'}}";
 /// The limits for a failover: the time until the database is back, and the age of its data.
 const PROMISED: Duration = Duration::from_secs(10);
 

@@ -3,6 +3,7 @@
 use skep_manager::local_data::refuse_empty_source;
 use skep_objects::swarmkit::UpdateConfig;
 use skep_objects::swarmkit::update_config::UpdateOrder;
+use skep_objects::volume_moves::PathFinding;
 
 use super::*;
 use crate::swarm::{WORKERS, with_local_volumes};
@@ -68,10 +69,14 @@ fn start_first_gives_data_a_second_writer_only_with_the_label() {
     for (mount, labels, overlaps) in [
         ("data", &[][..], false),
         ("/srv/db", &[], false),
+        ("/srv/web", &[], true),
         ("/srv/web:ro", &[], true),
         ("data", &overlap, true),
     ] {
         with_local_volumes(&WORKERS, |swarm| {
+            for node in WORKERS {
+                swarm.volumes_of(node).path_findings = [("/srv/db", PathFinding::Written)].into();
+            }
             let mut db = spec("db", 1, &[mount], labels);
             db.update = Some(UpdateConfig {
                 order: UpdateOrder::StartFirst.into(),
@@ -83,6 +88,33 @@ fn start_first_gives_data_a_second_writer_only_with_the_label() {
                 panic!("{mount}: the task was not replaced once");
             };
             assert_eq!(new.started < old.ended.unwrap(), overlaps, "{mount}");
+        });
+    }
+}
+
+#[test]
+fn only_a_written_path_of_one_host_holds_its_task() {
+    for (finding, labels, waits) in [
+        (Some(PathFinding::Written), &[][..], true),
+        (Some(PathFinding::Written), &[("skep.data", "")], false),
+        (Some(PathFinding::Shared), &[], false),
+        (None, &[], false),
+    ] {
+        with_local_volumes(&WORKERS, |swarm| {
+            for node in WORKERS {
+                swarm
+                    .volumes_of(node)
+                    .path_findings
+                    .extend(finding.map(|it| ("/srv/db", it)));
+            }
+            let node = deploy(swarm, &spec("db", 1, &["/srv/db"], labels));
+            swarm.power_off(node);
+            swarm.run_for(350);
+            assert_eq!(
+                containers(swarm, "db.1").len() == 1,
+                waits,
+                "{finding:?} {labels:?}"
+            );
         });
     }
 }

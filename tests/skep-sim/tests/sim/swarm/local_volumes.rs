@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use skep_objects::volume_moves::{Assignments, Content, MoveAssignment, Phase, Progress, Report};
+use skep_objects::volume_moves::{
+    Assignments, Content, MoveAssignment, PathFinding, PathWatch, Phase, Progress, Report,
+};
 
 use super::managers::START;
 
@@ -29,6 +31,8 @@ pub struct LocalVolumes {
     pub skips_last_changes: bool,
     /// It is too busy to look for paths.
     pub ignores_searches: bool,
+    /// What it finds out about the host paths that it is to watch. Tasks only read the others.
+    pub path_findings: BTreeMap<&'static str, PathFinding>,
     /// The removals that the managers have not acknowledged.
     removed: BTreeSet<String>,
     assignments: Assignments,
@@ -43,6 +47,7 @@ struct Sent {
     volumes: BTreeMap<String, Content>,
     progress: BTreeMap<String, Progress>,
     searches: BTreeSet<String>,
+    watches: BTreeSet<PathWatch>,
 }
 
 impl Files {
@@ -151,6 +156,13 @@ impl LocalVolumes {
                     path,
                     content: None,
                 });
+            }
+        }
+        for watch in self.assignments.watches.clone() {
+            if let Some(&finding) = self.path_findings.get(watch.source.as_str())
+                && sent.watches.insert(watch.clone())
+            {
+                reports.push(Report::Watched { watch, finding });
             }
         }
         reports

@@ -8,7 +8,8 @@ use skep_objects::api::{node::Node, swarm::Swarm};
 
 use super::install::{Facts, ensure_daemon, open_ports};
 use super::{
-    Server, await_ready, overlay_port, public_ports, run_doctor, swarm_context, unlocked_state,
+    Server, await_ready, overlay_port, public_ports, run_doctor, swarm_context, tunnel_port,
+    unlocked_state,
 };
 use crate::cmd::swarm::encryption;
 use crate::cmd::typed::get;
@@ -65,15 +66,27 @@ pub(super) async fn add(
     let swarm: Swarm = get(&context.client, "/swarm").await?;
     let nodes: Vec<Node> = get(&context.client, "/nodes").await?;
     let state = unlocked_state(server).await?;
+    let manager = nodes.iter().find(|node| node.is_reachable_manager());
+    let is_encrypted = match manager {
+        Some(manager) => encryption::is_used_by(&context.client, &manager.id).await?,
+        None => false,
+    };
     if nodes.iter().any(|it| it.id == state.node_id) {
         server.report("it is a node of this swarm already, and its addresses are kept");
     } else if state.local_node_state == "inactive" {
+        if is_encrypted {
+            // The join tests this port.
+            let own = facts
+                .address()
+                .map(|own| own.to_string())
+                .unwrap_or_default();
+            open_ports(server, facts, &own, &[tunnel_port(&swarm)]).await?;
+        }
         join(server, joining, &swarm, &nodes).await?;
     } else {
         return Err(in_another_swarm(server));
     }
     let mut node = await_ready(&context.client, server, false).await?;
-    let is_encrypted = encryption::is_used_by(&context.client, &node.id).await?;
     // Plain packets of overlay networks are not authenticated, so only nodes may send them.
     let overlay_from = |node: &Node| {
         let address = data_path_address(node).filter(|_| !is_encrypted)?;

@@ -99,7 +99,8 @@ pub(super) async fn init(
         encryption::encrypt_new_swarm(&client).await?;
     }
     let swarm: Swarm = get(&client, "/swarm").await?;
-    let rules = public_ports(&swarm, node.manager_addr(), matches.flag("encrypt"));
+    let is_encrypted = encryption::is_used_by(&client, &node.id).await?;
+    let rules = public_ports(&swarm, node.manager_addr(), is_encrypted);
     install::open_ports(&server, &facts, &node.status.addr, &rules).await?;
     swarm_context::record(&remote, &mut stored, &server, &node, facts.has_firewall()).await?;
     swarm_context::activate(context, &stored)?;
@@ -138,6 +139,10 @@ fn overlay_port(swarm: &Swarm) -> u32 {
     }
 }
 
+fn tunnel_port(swarm: &Swarm) -> String {
+    format!("{}/udp", overlay_port(swarm) + 1)
+}
+
 /// Those of the reverse proxy, and those on which peers have to authenticate. A worker may be promoted later.
 fn public_ports(swarm: &Swarm, manager_address: &str, is_encrypted: bool) -> Vec<String> {
     let managers = manager_address
@@ -147,7 +152,7 @@ fn public_ports(swarm: &Swarm, manager_address: &str, is_encrypted: bool) -> Vec
         .into_iter()
         .chain((!is_encrypted).then_some("7946"));
     tcp.map(|port| format!("{port}/tcp"))
-        .chain([format!("{}/udp", overlay_port(swarm) + 1)])
+        .chain([tunnel_port(swarm)])
         .collect()
 }
 

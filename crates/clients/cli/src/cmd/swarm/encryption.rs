@@ -1,11 +1,13 @@
 //! `--encrypt`, and the paths of a node in an encrypted swarm.
 
-use serde_json::json;
+use serde_json::{Value, json};
 use skep_client::Client;
+use skep_objects::ENCRYPT_LABEL;
 use skep_objects::encryption::{EncryptionState, EncryptionStatus};
 
 use crate::cmd::typed::get;
 use crate::error::CliError;
+use crate::grammar::Matches;
 
 /// Returns when all nodes have switched.
 pub(in crate::cmd) async fn switch(client: &Client, is_wanted: bool) -> Result<(), CliError> {
@@ -18,7 +20,17 @@ pub(in crate::cmd) async fn switch(client: &Client, is_wanted: bool) -> Result<(
     })
 }
 
-/// The same for a swarm that has just been created.
+/// Records in a swarm's spec that it is to stay in plain text. Managers of any program keep the label.
+pub(in crate::cmd) fn choose_plain_text(spec: &mut Value) {
+    spec["Labels"][ENCRYPT_LABEL] = false.to_string().into();
+}
+
+/// Whether `--encrypt=false` was given.
+pub(in crate::cmd) fn is_declined(matches: &Matches) -> bool {
+    matches.given("encrypt") && !matches.flag("encrypt")
+}
+
+/// For `swarm init --encrypt`. The daemon has done it, unless it is dockerd or 0.3.0, or the swarm existed.
 pub(in crate::cmd) async fn encrypt_new_swarm(client: &Client) -> Result<(), CliError> {
     switch(client, true).await.map_err(|error| {
         CliError::new(format!(

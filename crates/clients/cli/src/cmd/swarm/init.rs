@@ -22,6 +22,9 @@ pub(super) async fn init(context: &Context, matches: &Matches) -> Result<(), Cli
         "EncryptionConfig": {"AutoLockManagers": matches.flag("autolock")},
     });
     spec::apply(&mut spec, matches)?;
+    if encryption::is_declined(matches) {
+        encryption::choose_plain_text(&mut spec);
+    }
     let body = json!({
         "ListenAddr": listen_addr(matches)?,
         "AdvertiseAddr": matches.text("advertise-addr"),

@@ -252,6 +252,9 @@ async fn update(context: &Context, matches: &Matches) -> Result<(), CliError> {
     let root = text(&before, "/TLSInfo/TrustRoot").to_owned();
     update_swarm(context, &[], |spec| {
         spec::apply(spec, matches)?;
+        if encryption::is_declined(matches) {
+            encryption::choose_plain_text(spec);
+        }
         if matches.given("external-ca") {
             spec::default_root(spec, &root);
         }
@@ -269,7 +272,7 @@ async fn update(context: &Context, matches: &Matches) -> Result<(), CliError> {
 }
 
 /// Reads the swarm's spec, changes it and writes it back.
-async fn update_swarm(
+pub(super) async fn update_swarm(
     context: &Context,
     query: &[(&str, &str)],
     change: impl FnOnce(&mut Value) -> Result<(), CliError>,

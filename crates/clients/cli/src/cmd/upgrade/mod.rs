@@ -29,7 +29,7 @@ pub(super) const COMMANDS: &[Command] = &[command(
     "[OPTIONS] FILE [FILE...]",
     "Upgrade skep on all nodes, one at a time",
     Arity::AtLeast(1),
-    "--accept-labels\n--dry-run\n--monitor duration=15s\n--sha256 list\n--ssh list\n--timeout duration=2m0s",
+    "--accept-labels\n--dry-run\n--encrypt\n--monitor duration=15s\n--sha256 list\n--ssh list\n--timeout duration=2m0s",
     |c, m| Box::pin(run(c, m)),
 )];
 
@@ -113,6 +113,14 @@ async fn upgrade(
         println!("Nodes that would be upgraded: {total}");
         return Ok(());
     };
+    if plan.keeps_plain_text {
+        // Before the first node, because the leader encrypts the swarm after the last.
+        super::swarm::update_swarm(context, &[], |spec| {
+            super::swarm::encryption::choose_plain_text(spec);
+            Ok(())
+        })
+        .await?;
+    }
     for node in plan.nodes.iter().chain(&plan.skipped) {
         node.forget_failure().await?;
     }

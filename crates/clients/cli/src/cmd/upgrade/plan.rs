@@ -11,6 +11,7 @@ use super::health::leader_of_all_managers;
 use super::node::{File, Node};
 use super::requests::eventually;
 use crate::cmd::servers::Server;
+use crate::cmd::swarm::encryption;
 use crate::cmd::typed::get;
 use crate::context::Context;
 use crate::error::CliError;
@@ -18,6 +19,8 @@ use crate::grammar::Matches;
 use crate::stored_context::StoredContext;
 
 pub(super) struct Plan {
+    /// `--encrypt=false` was given.
+    pub keeps_plain_text: bool,
     pub files: Vec<File>,
     pub nodes: Vec<Node>,
     pub skipped: Vec<Node>,
@@ -30,8 +33,9 @@ impl Plan {
             files.push(File::open(path, matches.list("sha256")).await?);
         }
         let (nodes, skipped) = nodes(context, matches.list("ssh")).await?;
-        differences::check(context, matches.flag("accept-labels")).await?;
+        differences::check(context, matches).await?;
         Ok(Self {
+            keeps_plain_text: encryption::is_declined(matches),
             files,
             nodes,
             skipped,

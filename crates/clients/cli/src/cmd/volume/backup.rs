@@ -166,6 +166,8 @@ async fn test_restore(context: &Context, matches: &Matches) -> Result<(), CliErr
 fn status_of(backup: &Value) -> String {
     let state = if backup["Incomplete"] == true {
         "incomplete"
+    } else if backup["Inconsistent"] == true {
+        "inconsistent"
     } else if backup["Damaged"] == true {
         "damaged"
     } else {

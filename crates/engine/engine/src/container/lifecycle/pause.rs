@@ -1,6 +1,9 @@
 //! Pauses containers and resumes them.
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
+
+use skep_runtime::cgroup::CgroupPaths;
 
 use crate::container::lifecycle::Lifecycle;
 use crate::error::{EngineError, Result};
@@ -33,6 +36,14 @@ impl Lifecycle {
             Err(error) => Err(container.explain_running_error(reference, error).await),
             frozen => frozen,
         }
+    }
+
+    /// Where a running container's cgroups are.
+    pub(crate) async fn cgroup_of(&self, reference: &str) -> Result<CgroupPaths> {
+        let container = self.containers.find(reference)?;
+        container
+            .with_cgroup(|cgroup| Ok::<_, Infallible>(cgroup.paths().clone()))
+            .await
     }
 
     /// Thaws.

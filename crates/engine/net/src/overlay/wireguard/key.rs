@@ -29,8 +29,11 @@ impl std::fmt::Debug for NodeKey {
 }
 
 impl NodeKey {
-    /// Reads the key from a file, or makes one.
-    pub fn load_or_create(path: &Path) -> Result<NodeKey, NetError> {
+    /// Reads the key from a file. After a reboot it comes from `stored_path`, if it was stored. Otherwise it is made.
+    pub fn load_or_create(path: &Path, stored_path: &Path) -> Result<NodeKey, NetError> {
+        if !path.exists() && stored_path.exists() {
+            fs::copy(stored_path, path).map_err(FileError::on("read key", stored_path))?;
+        }
         let stored = fs::read(path)
             .ok()
             .and_then(|bytes| <[u8; 32]>::try_from(bytes).ok());
@@ -47,6 +50,16 @@ impl NodeKey {
         skep_files::replace(path, &bytes, 0o600, Durability::Content)
             .map_err(FileError::on("write key", path))?;
         Ok(NodeKey::new(bytes, SystemTime::now()))
+    }
+
+    /// Writes the key to a file that outlasts a reboot, unless it is there.
+    pub fn store(&self, path: &Path) -> Result<(), NetError> {
+        let bytes = self.secret.to_bytes();
+        if fs::read(path).is_ok_and(|stored| stored == bytes) {
+            return Ok(());
+        }
+        let written = skep_files::replace(path, &bytes, 0o600, Durability::Full);
+        Ok(written.map_err(FileError::on("write key", path))?)
     }
 
     pub fn new(bytes: [u8; 32], made: SystemTime) -> NodeKey {
@@ -74,8 +87,9 @@ mod tests {
         use std::os::unix::fs::PermissionsExt;
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("wireguard.key");
-        let first = NodeKey::load_or_create(&path).unwrap();
-        let second = NodeKey::load_or_create(&path).unwrap();
+        let stored = dir.path().join("stored");
+        let first = NodeKey::load_or_create(&path, &stored).unwrap();
+        let second = NodeKey::load_or_create(&path, &stored).unwrap();
         assert_eq!(first.public, second.public);
         assert_eq!(
             fs::metadata(&path).unwrap().permissions().mode() & 0o777,
@@ -87,8 +101,12 @@ mod tests {
             .unwrap()
             .set_modified(long_ago)
             .unwrap();
-        assert!(NodeKey::load_or_create(&path).unwrap().is_old());
+        assert!(NodeKey::load_or_create(&path, &stored).unwrap().is_old());
         let third = NodeKey::create(&path).unwrap();
         assert!(third.public != second.public && !third.is_old());
+        third.store(&stored).unwrap();
+        fs::remove_file(&path).unwrap();
+        let after_reboot = NodeKey::load_or_create(&path, &stored).unwrap();
+        assert_eq!(after_reboot.public, third.public);
     }
 }

@@ -2,7 +2,7 @@
 //! WireGuard is used if it exists, otherwise a process. Both outlive the daemon, and nodes of both kinds can talk to each other.
 //!
 //! ```text
-//! container -> bridge -> vxlan          | tunnel device -> WireGuard | UDP (data path + 1) -> other node
+//! container -> bridge -> vxlan          | tunnel device -> WireGuard | UDP -> other node
 //! the network's namespace               | the tunnel's               | the host's
 //! ```
 //! The tunnel device and the sockets of the VXLAN devices are in a namespace of their own, which no other
@@ -11,6 +11,8 @@
 
 mod addresses;
 mod device;
+mod greeting;
+mod guest;
 mod kernel;
 mod key;
 pub(crate) mod process;
@@ -21,10 +23,12 @@ use std::path::PathBuf;
 
 use skep_netlink::route::RouteSocket;
 use skep_netlink::{Netns, sysctl};
-use skep_objects::encryption::VXLAN_OVERHEAD;
+use skep_objects::encryption::{VXLAN_OVERHEAD, tunnel_ports};
 
 pub use self::addresses::tunnel_address;
 pub(crate) use self::addresses::{RELAY_PREFIX_BITS, relay_subnet};
+pub use self::greeting::{PortListener, greet};
+pub use self::guest::Guest;
 use self::kernel::KernelTunnel;
 pub(crate) use self::key::NodeKey;
 use self::process::{ProcessControl, TunnelProcess};
@@ -50,6 +54,7 @@ enum TunnelDriver {
 pub(crate) struct WireGuard {
     driver: TunnelDriver,
     swarm: SwarmSpec,
+    port: u16,
     interface: String,
     pin: PathBuf,
     /// `None` until it has been applied.
@@ -76,8 +81,9 @@ impl std::fmt::Debug for WireGuard {
     }
 }
 
+/// The tunnel's port on a node that has not chosen another.
 pub(crate) fn wireguard_port(swarm: &SwarmSpec) -> u16 {
-    swarm.data_path_port.wrapping_add(1)
+    tunnel_ports(swarm.data_path_port)[0]
 }
 
 fn vxlan_port(swarm: &SwarmSpec) -> u16 {
@@ -108,6 +114,7 @@ impl WireGuard {
         control: &ProcessControl,
         key: &NodeKey,
         swarm: &SwarmSpec,
+        port: u16,
         pin: PathBuf,
     ) -> Result<WireGuard, NetError> {
         let interface = interface_of(&host.instance);
@@ -123,7 +130,7 @@ impl WireGuard {
         netns.run(|| sysctl("ipv4/tcp_mtu_probing", "1"))??;
         let place = TunnelPlace {
             interface: &interface,
-            address: SocketAddr::new(swarm.data_path_addr, wireguard_port(swarm)),
+            address: SocketAddr::new(swarm.data_path_addr, port),
             netns: &netns,
         };
         let driver = match KernelTunnel::open(&place, key, &mut route, &mut host.route)? {
@@ -133,6 +140,7 @@ impl WireGuard {
         Ok(WireGuard {
             driver,
             swarm: swarm.clone(),
+            port,
             interface,
             pin,
             setup: None,
@@ -142,8 +150,8 @@ impl WireGuard {
     }
 
     /// Whether it still is this node's tunnel, and works.
-    pub fn serves(&self, swarm: &SwarmSpec) -> bool {
-        self.swarm == *swarm && !self.is_lost()
+    pub fn serves(&self, swarm: &SwarmSpec, port: u16) -> bool {
+        self.swarm == *swarm && self.port == port && !self.is_lost()
     }
 
     /// Whether its process has ended or hangs.

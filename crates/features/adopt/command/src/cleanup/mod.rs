@@ -12,7 +12,7 @@ use crate::binds::{self, Bind};
 use crate::error::Result;
 use crate::journal::Step;
 use crate::layout::{self, Origin};
-use crate::{mounts, step, tree};
+use crate::{backup_mount, mounts, step, tree};
 
 /// For a directory with more entries than this, only their number is printed.
 const MAX_LISTED: usize = 16;
@@ -81,7 +81,7 @@ impl Cleanup {
     fn visit(&mut self, rules: &Rules, path: &Path) -> Result<()> {
         let meta = path.symlink_metadata();
         let is_dir = meta.map_err(FileError::on("stat", path))?.is_dir();
-        if self.is_link(path) {
+        if self.is_link(path) || path == rules.root.join("volumes").join(backup_mount::FOLDER) {
             return Ok(());
         }
         let below = path.strip_prefix(&rules.root).unwrap_or(path);

@@ -48,13 +48,8 @@ pub(crate) fn anonymous_volumes_of_task(container: &Value) -> Vec<Finding> {
         return Vec::new();
     };
     let anonymous = each(&container["Mounts"]).filter(|it| is_hex_id(text(it, "Name")));
-    let lost = anonymous.map(|it| {
-        format!(
-            "Service {service} LOSES THE DATA in its anonymous volume at {}.",
-            text(it, "Destination")
-        )
-    });
-    lost.map(|it| Finding::warning(it, "If it needs that data, copy it to a named volume first"))
+    anonymous
+        .map(|it| Finding::lost_volume("Service", service, text(it, "Destination")))
         .collect()
 }
 

@@ -3,12 +3,12 @@
 use std::path::{Path, PathBuf};
 
 use super::volumes::DockerVolume;
-use crate::binds;
 use crate::docker_paths::DockerPaths;
 use crate::error::Result;
 use crate::finding::Finding;
 use crate::host::Host;
 use crate::layout::{self, Origin};
+use crate::{backup_mount, binds};
 
 pub(super) fn findings(host: &Host, volumes: &[DockerVolume]) -> Result<Vec<Finding>> {
     // A path that cannot be resolved, as on an NFS server that is down, is compared as it is written.
@@ -57,10 +57,10 @@ pub(super) fn findings(host: &Host, volumes: &[DockerVolume]) -> Result<Vec<Find
     }
     if !moving.is_empty() {
         let (old, new) = (old.display(), new.display());
-        found.push(Finding::warning(
-            format!("Volumes move to {new}. Each {old}/NAME becomes a symbolic link."),
-            format!("A backup of {old} that does not follow links is empty: give it the new path"),
-        ));
+        found.push(Finding::migrated(format!(
+            "Volumes move to {new}. Each {old}/NAME becomes a symbolic link, and backups of {old} have the data in {}.",
+            backup_mount::FOLDER
+        )));
     }
     Ok(found)
 }

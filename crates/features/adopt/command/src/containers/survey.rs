@@ -95,13 +95,7 @@ fn losses(container: &DockerContainer) -> Vec<Finding> {
         losses.push(removed.leaving(&Subject::Container(name.to_owned())));
     }
     for mount in volumes_lost_with(container) {
-        let lost = Finding::warning(
-            format!(
-                "Container {name} LOSES THE DATA in its anonymous volume at {}.",
-                mount.destination
-            ),
-            "If it needs that data, copy it to a named volume first",
-        );
+        let lost = Finding::lost_volume("Container", name, &mount.destination);
         losses.push(lost.leaving(&Subject::Volume(mount.name.clone())));
     }
     losses

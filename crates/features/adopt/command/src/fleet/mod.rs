@@ -29,24 +29,31 @@ type Report = fn(&str);
 struct Fleet<'a> {
     engine: &'a Api,
     own_id: String,
+    /// The containers and services whose loss of data is accepted.
+    losses: &'a [String],
     report: Report,
 }
 
 /// Runs a dry run on all other hosts, and fails if one has a blocker.
-pub(crate) fn survey_others(engine: &Api, report: Report) -> Result<()> {
-    Fleet::open(engine, report)?.survey().map(drop)
+pub(crate) fn survey_others(engine: &Api, losses: &[String], report: Report) -> Result<()> {
+    Fleet::open(engine, losses, report)?.survey().map(drop)
 }
 
 /// Migrates all hosts but this one, which the caller migrates last. Stops at the first error, or after the first host
 /// whose migration has left differences in the swarm's tasks, and returns those. `skep` is this host's data root.
-pub(crate) fn migrate_others(engine: &Api, skep: &Path, report: Report) -> Result<Vec<Fact>> {
-    let differences = Fleet::open(engine, report)?.run()?;
+pub(crate) fn migrate_others(
+    engine: &Api,
+    skep: &Path,
+    losses: &[String],
+    report: Report,
+) -> Result<Vec<Fact>> {
+    let differences = Fleet::open(engine, losses, report)?.run()?;
     check::keep_open(skep, engine, &differences)?;
     Ok(differences)
 }
 
 impl<'a> Fleet<'a> {
-    fn open(engine: &'a Api, report: Report) -> Result<Self> {
+    fn open(engine: &'a Api, losses: &'a [String], report: Report) -> Result<Self> {
         let info = engine.get("/info")?;
         if info["Swarm"]["ControlAvailable"] != true {
             let why = "this host is not a swarm manager: run this on a manager, or run `skep adopt` on each host";
@@ -56,6 +63,7 @@ impl<'a> Fleet<'a> {
         Ok(Self {
             engine,
             own_id: own_id.to_owned(),
+            losses,
             report,
         })
     }
@@ -73,7 +81,7 @@ impl<'a> Fleet<'a> {
         }
         for member in others.iter().filter(|member| !member.is_moved) {
             (self.report)(&format!("{}: dry run", member.name));
-            remote::run(&member.addr, RemoteCommand::Survey)?;
+            remote::run(&member.addr, RemoteCommand::Survey, self.losses)?;
             if member.rank != Rank::Worker {
                 continue;
             }
@@ -144,7 +152,7 @@ impl<'a> Fleet<'a> {
             Rank::Worker => protect(self.engine, &member.id, true, self.report)?,
             _ => None,
         };
-        remote::run(&member.addr, RemoteCommand::Move)?;
+        remote::run(&member.addr, RemoteCommand::Move, self.losses)?;
         Ok(stopped)
     }
 

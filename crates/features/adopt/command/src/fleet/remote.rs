@@ -22,8 +22,9 @@ impl RemoteCommand {
         }
     }
 
-    fn text(self) -> String {
-        let quoted = self.words().iter().map(|word| quoted(word));
+    fn text(self, losses: &[String]) -> String {
+        let flags = losses.iter().flat_map(|name| ["--accept-loss", name]);
+        let quoted = self.words().iter().copied().chain(flags).map(quoted);
         quoted.collect::<Vec<_>>().join(" ")
     }
 }
@@ -34,7 +35,7 @@ fn quoted(word: &str) -> String {
 }
 
 /// Runs a command on a host, with this terminal for its output.
-pub(super) fn run(addr: &str, command: RemoteCommand) -> Result<()> {
+pub(super) fn run(addr: &str, command: RemoteCommand, losses: &[String]) -> Result<()> {
     let failed = |why: String| AdoptError::Api {
         request: format!("ssh {addr} {}", command.words().join(" ")),
         why,
@@ -42,7 +43,7 @@ pub(super) fn run(addr: &str, command: RemoteCommand) -> Result<()> {
     let mut ssh = Command::new("ssh");
     ssh.args(["-o", "ConnectTimeout=30", "-T", "--", addr]);
     let status = ssh
-        .arg(format!("env {MANAGED_VARIABLE}=1 {}", command.text()))
+        .arg(format!("env {MANAGED_VARIABLE}=1 {}", command.text(losses)))
         .status();
     let status = status.map_err(|error| failed(error.to_string()))?;
     if status.success() {
@@ -71,6 +72,9 @@ mod tests {
         let said = Command::new("sh").args(["-c", &script]).output().unwrap();
         let said = String::from_utf8(said.stdout).unwrap();
         assert_eq!(said.split_terminator('\n').collect::<Vec<_>>(), words);
-        assert_eq!(RemoteCommand::Move.text(), "'skep' 'adopt'");
+        assert_eq!(
+            RemoteCommand::Move.text(&["db".into()]),
+            "'skep' 'adopt' '--accept-loss' 'db'"
+        );
     }
 }

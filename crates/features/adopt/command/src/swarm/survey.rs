@@ -64,6 +64,7 @@ pub(super) fn survey(host: &Host) -> Result<Vec<Finding>> {
     let services = host.dockerd.get("/services")?;
     findings.extend(each(&services).filter_map(service));
     findings.extend(each(&services).flat_map(changed_defaults));
+    findings.push(Finding::migrated(changed_defaults::ENCRYPTION));
     let secrets = host.dockerd.get("/secrets")?;
     findings.extend(each(&secrets).filter_map(secret));
     Ok(findings)

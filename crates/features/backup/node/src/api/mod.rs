@@ -219,9 +219,6 @@ async fn make(call: Call, volume: &str) -> Result<Response> {
                 made.missing_packs
             ));
         }
-        if let Some(warning) = &made.warning {
-            progress.status(format!("WARNING: {warning}"));
-        }
         let (id, problem) = (made.backup.id.clone(), made.problem());
         progress.aux(serde_json::to_value(made.backup).unwrap_or_default());
         match problem {

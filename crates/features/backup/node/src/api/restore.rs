@@ -132,6 +132,9 @@ pub(super) async fn restore(call: Call, volume: &str) -> Result<Response> {
             progress
                 .status("WARNING: this backup lacks files that could not be read when it was made");
         }
+        if backup.inconsistent {
+            progress.status("WARNING: the files of this backup are not of one instant");
+        }
         progress.aux(serde_json::to_value(backup).unwrap_or_default());
         Ok(())
     })

@@ -148,11 +148,14 @@ impl Choice {
         ))
     }
 
-    /// Restoring an incomplete backup deletes the files that it lacks, or leaves a container's volumes at different
+    /// Restoring an incomplete backup deletes the files that it lacks, or leaves files or volumes at different
     /// points in time. So it has to be named by its id.
     fn incomplete(&self, found: &Snapshot, own: &[&Snapshot], all: &[Snapshot]) -> BackupError {
         let lack = match found.missing_companion(all) {
             Some(volume) => format!("has no backup of {volume} from the same moment"),
+            None if !found.is_incomplete() => {
+                "is inconsistent, because its files were written to meanwhile".to_owned()
+            }
             None => "lacks files that could not be read".to_owned(),
         };
         let complete = own.iter().rfind(|it| it.is_complete_in(all));

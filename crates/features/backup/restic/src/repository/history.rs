@@ -21,6 +21,7 @@ const LOAD_TAG: &str = "skep.load=";
 const IMAGE_TAG: &str = "skep.image=";
 const MANUAL_TAG: &str = "skep.manual";
 const INCOMPLETE_TAG: &str = "skep.incomplete";
+const INCONSISTENT_TAG: &str = "skep.inconsistent";
 /// Followed by the name of another volume whose backup has the same time.
 const COMPANION_TAG: &str = "skep.with=";
 
@@ -152,6 +153,15 @@ impl Snapshot {
         self.tags.iter().any(|tag| tag == INCOMPLETE_TAG)
     }
 
+    pub(crate) fn inconsistent_tag() -> String {
+        INCONSISTENT_TAG.to_owned()
+    }
+
+    /// Whether its files are not of one instant.
+    pub(crate) fn is_inconsistent(&self) -> bool {
+        self.tags.iter().any(|tag| tag == INCONSISTENT_TAG)
+    }
+
     /// The volumes that were to be backed up with this one.
     pub(crate) fn companions(&self) -> impl Iterator<Item = &str> {
         self.tags
@@ -167,9 +177,9 @@ impl Snapshot {
         })
     }
 
-    /// Whether it lacks neither files nor a companion.
+    /// Whether it lacks neither files nor a companion, and is of one instant.
     pub(crate) fn is_complete_in(&self, all: &[Self]) -> bool {
-        !self.is_incomplete() && self.missing_companion(all).is_none()
+        !self.is_incomplete() && !self.is_inconsistent() && self.missing_companion(all).is_none()
     }
 
     pub(crate) fn is_made_by_skep(&self) -> bool {

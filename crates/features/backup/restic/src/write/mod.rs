@@ -3,6 +3,7 @@
 mod changes;
 mod content;
 mod dump;
+mod instant;
 mod node;
 mod packer;
 mod repeat;
@@ -22,9 +23,10 @@ use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 use skep_restic_codec::chunker::Chunker;
 
-use self::changes::changed_since;
+use self::changes::Changes;
 use self::content::{ContentError, Window};
-use self::walk::{FileJob, Root, Walk, read_failed};
+use self::instant::{Captured, Passes, begin_pass};
+use self::walk::{FileJob, Root, Trees, Walk, read_failed};
 use crate::error::Result;
 use crate::format::id::Id;
 use crate::format::timestamp::Timestamp;
@@ -38,6 +40,7 @@ use crate::repository::{
 use crate::store::FileKind;
 
 pub use crate::progress::Progress;
+pub use instant::MAX_PAUSE;
 pub(crate) use packer::Packer;
 pub(crate) use repeat::repeat;
 
@@ -65,8 +68,19 @@ pub struct NewBackup {
     pub is_manual: bool,
     /// Set if a dump follows the job on the worker's input.
     pub dump: Option<Dump>,
-    /// Whether to look for files that are written to during the backup.
-    pub reports_changes: bool,
+    pub consistency: Consistency,
+}
+
+/// What is done about writes during the backup.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Consistency {
+    /// Nothing, because a snapshot, a dump, a hook or the user takes care of them.
+    #[default]
+    Given,
+    /// The backup is brought to one instant, or else marked as inconsistent.
+    Instant,
+    /// It is marked, because it will not fit the backups of the container's other volumes.
+    Lost,
 }
 
 /// How a backup stores its dump.
@@ -95,19 +109,19 @@ impl NewBackup {
 pub(crate) struct Made {
     pub snapshot: Snapshot,
     pub missing: Option<String>,
-    /// A file that was written to meanwhile.
-    pub changed: Option<String>,
+    /// If it is not of one instant: a file that was written to meanwhile.
+    pub torn: Option<String>,
     pub missing_packs: usize,
     /// The ids of the snapshots that were listed when it began.
     pub earlier: Vec<String>,
 }
 
-/// Stores a folder as it is now. `dump` is read only if the source has one.
+/// Stores a folder as it is now. `input` has the source's dump, or the answers about a pause.
 pub(crate) fn backup(
     repository: &Arc<Repository>,
     source: &NewBackup,
     host: &str,
-    dump: &mut dyn Read,
+    input: &mut dyn Read,
     progress: &Progress,
 ) -> Result<Made> {
     let lock = Lock::take(repository, LockKind::Shared, progress)?;
@@ -116,10 +130,11 @@ pub(crate) fn backup(
     let is_before = |it: &&Snapshot| it.hostname == host && it.paths == [path.as_str()];
     let before = all.iter().rfind(is_before);
     let (index, missing_packs) = Index::load_stored(repository)?;
-    let (packer, reader) = (
-        Packer::new(repository, &lock, &index),
-        BlobReader::new(repository, &index),
-    );
+    let packer = Packer::new(repository, &lock, &index);
+    let trees = Trees {
+        stored: BlobReader::new(repository, &index),
+        recent: None,
+    };
     let time = source.snapshot.as_ref();
     let time = time.map_or_else(Timestamp::now, |it| it.time);
     let storing = Storing {
@@ -138,17 +153,47 @@ pub(crate) fn backup(
         before: before.map(|it| it.tree),
         has_files: source.dump.as_ref().is_none_or(|it| it.has_files),
         dump: match source.dump {
-            Some(_) => Some(dump::store(dump, &storing.chunker, &packer, progress)?),
+            Some(_) => Some(dump::store(input, &storing.chunker, &packer, progress)?),
             None => None,
         },
+        changes: None,
     };
-    let folder = open_source(source, root.has_files)?;
-    let tree = storing.run(&reader, Arc::clone(&folder), root)?;
-    let changed = source.reports_changes.then(|| changed_since(&folder, time));
-    packer.finish()?;
+    let folder = open_source(source)?;
+    let begun = if root.has_files && source.snapshot.is_none() {
+        begin_pass(&folder)
+    } else {
+        time
+    };
+    let tree = storing.run(&trees, Arc::clone(&folder), root)?;
+    // Later passes count only what has changed.
+    let mut summary = Summary {
+        total_files_processed: progress.files.load(Ordering::Relaxed),
+        total_bytes_processed: progress.bytes.load(Ordering::Relaxed),
+        ..Summary::default()
+    };
+    let is_changed =
+        source.consistency == Consistency::Instant && Changes::since(&folder, begun).is_some();
+    finish(&packer, &mut summary)?;
+    let mut captured = Captured { tree, torn: None };
+    if is_changed {
+        // This index has the trees of the first pass.
+        let (index, _) = Index::load_stored(repository)?;
+        let packer = Packer::new(repository, &lock, &index);
+        let storing = Storing {
+            packer: &packer,
+            index: &index,
+            settled_before: None,
+            ..storing
+        };
+        captured = storing.catch_up(repository, (&source.volume, &folder), (tree, begun), input)?;
+        finish(&packer, &mut summary)?;
+    }
     progress.check()?;
+    let Captured { tree, torn } = captured;
     let missing = progress.missing();
-    let tags = source.tags(missing.is_some());
+    let mut tags = source.tags(missing.is_some());
+    let is_inconsistent = torn.is_some() || source.consistency == Consistency::Lost;
+    tags.extend(is_inconsistent.then(Snapshot::inconsistent_tag));
     let mut snapshot = Snapshot {
         time,
         parent: before.map(|it| it.id),
@@ -158,12 +203,7 @@ pub(crate) fn backup(
         username: "root".to_owned(),
         tags,
         program_version: format!("skep {}", env!("CARGO_PKG_VERSION")),
-        summary: Some(Summary {
-            data_added: packer.added.load(Ordering::Relaxed),
-            data_added_packed: packer.added_packed.load(Ordering::Relaxed),
-            total_files_processed: progress.files.load(Ordering::Relaxed),
-            total_bytes_processed: progress.bytes.load(Ordering::Relaxed),
-        }),
+        summary: Some(summary),
         id: tree,
     };
     lock.verify()?;
@@ -177,23 +217,25 @@ pub(crate) fn backup(
     Ok(Made {
         snapshot,
         missing,
-        changed: changed.flatten(),
+        torn,
         missing_packs,
         earlier: all.iter().map(|it| it.id.to_string()).collect(),
     })
 }
 
-/// A write to a mapped page changes the file's times only if the page is clean. So all pages are written back first: then
-/// a file that is changed after it was read has a time from after the start of this backup.
-fn open_source(source: &NewBackup, has_files: bool) -> Result<Arc<OwnedFd>> {
+fn finish(packer: &Packer<'_>, summary: &mut Summary) -> Result<()> {
+    packer.finish()?;
+    summary.data_added += packer.added.load(Ordering::Relaxed);
+    summary.data_added_packed += packer.added_packed.load(Ordering::Relaxed);
+    Ok(())
+}
+
+fn open_source(source: &NewBackup) -> Result<Arc<OwnedFd>> {
     let failed = |error| read_failed(&source.folder.display().to_string(), error);
     let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
-    let folder = rustix::fs::open(&source.folder, flags, Mode::empty()).map_err(failed)?;
-    if has_files && source.snapshot.is_none() {
-        // The files of a disk that is full or failing still have to be saved.
-        let _ = rustix::fs::syncfs(&folder);
-    }
-    Ok(Arc::new(folder))
+    Ok(Arc::new(
+        rustix::fs::open(&source.folder, flags, Mode::empty()).map_err(failed)?,
+    ))
 }
 
 struct Storing<'a> {
@@ -207,17 +249,52 @@ struct Storing<'a> {
 }
 
 impl Storing<'_> {
-    fn run(&self, reader: &BlobReader<'_>, folder: Arc<OwnedFd>, root: Root<'_>) -> Result<Id> {
+    /// Stores what was written to a volume since the first pass, which has made this tree, began.
+    fn catch_up(
+        &self,
+        repository: &Repository,
+        (name, folder): (&str, &Arc<OwnedFd>),
+        (tree, begun): (Id, Timestamp),
+        answers: &mut dyn Read,
+    ) -> Result<Captured> {
+        let trees = Trees {
+            stored: BlobReader::new(repository, self.index),
+            recent: Some(Mutex::default()),
+        };
+        let store = |tree: Id, changes: &Changes| {
+            let root = Root {
+                name,
+                before: Some(tree),
+                has_files: true,
+                dump: None,
+                changes: Some(changes),
+            };
+            self.run(&trees, Arc::clone(folder), root)
+        };
+        let passes = Passes {
+            folder,
+            progress: self.progress,
+            answers,
+            store: &store,
+        };
+        passes.run(tree, begun)
+    }
+
+    fn run(&self, trees: &Trees<'_>, folder: Arc<OwnedFd>, root: Root<'_>) -> Result<Id> {
+        // Writers may be waiting for a later pass.
+        let is_urgent = root.changes.is_some();
         let (jobs, queue) = sync_channel(THREADS * 16);
         let queue = Mutex::new(queue);
         std::thread::scope(|scope| {
             for _ in 0..THREADS {
                 scope.spawn(|| {
-                    crate::parallel::lower_priority();
+                    if !is_urgent {
+                        crate::parallel::lower_priority();
+                    }
                     self.store_files(&queue);
                 });
             }
-            let walk = Walk::new(self.packer, reader, self.ids, self.progress, jobs);
+            let walk = Walk::new(self.packer, trees, self.ids, self.progress, jobs);
             // Dropping it stops the threads.
             walk.volume(folder, root)
         })

@@ -10,9 +10,11 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, SyncSender, channel};
 
+use parking_lot::Mutex;
 use rustix::fs::{AtFlags, Dir, FileType, Mode, OFlags};
 use rustix::io::Errno;
 
+use super::changes::Changes;
 use super::node;
 use super::packer::Packer;
 use crate::error::{BackupError, Result};
@@ -47,6 +49,34 @@ pub(super) struct Root<'a> {
     pub has_files: bool,
     /// Its blobs are stored already.
     pub dump: Option<Node>,
+    /// If `before` is an earlier pass of this backup: what has changed since.
+    pub changes: Option<&'a Changes>,
+}
+
+/// The trees of earlier backups and passes.
+pub(super) struct Trees<'a> {
+    pub stored: BlobReader<'a>,
+    /// In passes after the first: the trees that these have made, which no index has yet.
+    pub recent: Option<Mutex<HashMap<Id, Vec<u8>>>>,
+}
+
+impl Trees<'_> {
+    /// An earlier tree only saves reading, so one that is damaged or missing is ignored.
+    fn get(&self, id: Id) -> Option<Tree> {
+        let recent = self
+            .recent
+            .as_ref()
+            .and_then(|recent| serde_json::from_slice(recent.lock().get(&id)?).ok());
+        recent.or_else(|| self.stored.tree(id).ok())
+    }
+}
+
+/// What an earlier backup or pass has of a folder.
+#[derive(Clone, Copy)]
+struct Earlier<'a> {
+    tree: Option<Id>,
+    /// If set, all other entries are as in that tree.
+    changes: Option<&'a Changes>,
 }
 
 enum Entry {
@@ -59,8 +89,7 @@ enum Entry {
 
 pub(super) struct Walk<'a> {
     pub packer: &'a Packer<'a>,
-    /// Of the last backup.
-    pub before: &'a BlobReader<'a>,
+    pub before: &'a Trees<'a>,
     pub ids: &'a IdMap,
     pub progress: &'a Progress,
     pub jobs: SyncSender<FileJob>,
@@ -80,7 +109,7 @@ pub(super) fn open_folder(
 impl<'a> Walk<'a> {
     pub(super) fn new(
         packer: &'a Packer<'a>,
-        before: &'a BlobReader<'a>,
+        before: &'a Trees<'a>,
         ids: &'a IdMap,
         progress: &'a Progress,
         jobs: SyncSender<FileJob>,
@@ -104,8 +133,7 @@ impl<'a> Walk<'a> {
         let node = stat.and_then(|stat| node::of(&source, OsStr::new("."), &stat, self.ids));
         let mut node = node.map_err(|error| read_failed("/", error))?;
         name.clone_into(&mut node.name);
-        // The last backup only saves reading, and its packs may be missing.
-        let before = root.before.and_then(|id| self.before.tree(id).ok());
+        let before = root.before.and_then(|id| self.before.get(id));
         let before = before.and_then(|tree| tree.nodes.into_iter().find(|it| it.name == name));
         let mut top = Vec::new();
         if root.has_files {
@@ -113,7 +141,10 @@ impl<'a> Walk<'a> {
         }
         top.retain(|it| !is_reserved(it) && (root.dump.is_none() || it != DUMP_FILE));
         let dump_at = top.partition_point(|it| it.as_os_str() < OsStr::new(DUMP_FILE));
-        let before = before.and_then(|node| node.subtree);
+        let before = Earlier {
+            tree: before.and_then(|node| node.subtree),
+            changes: root.changes,
+        };
         let mut entries = self.entries(&source, "/", &top[..dump_at], before)?;
         entries.extend(root.dump.map(Entry::Ready));
         entries.extend(self.entries(&source, "/", &top[dump_at..], before)?);
@@ -122,12 +153,20 @@ impl<'a> Walk<'a> {
             self.store_first()?;
         }
         node.subtree = self.stored.remove(&number);
-        let tree = Tree { nodes: vec![node] };
-        self.packer.add(BlobKind::Tree, &tree.encode())
+        self.add(&Tree { nodes: vec![node] })
+    }
+
+    fn add(&self, tree: &Tree) -> Result<Id> {
+        let encoded = tree.encode();
+        let id = self.packer.add(BlobKind::Tree, &encoded)?;
+        if let Some(recent) = &self.before.recent {
+            recent.lock().insert(id, encoded);
+        }
+        Ok(id)
     }
 
     /// Queues everything below a folder for storing, and returns the folder's number.
-    fn folder(&mut self, folder: Arc<OwnedFd>, path: &str, before: Option<Id>) -> Result<usize> {
+    fn folder(&mut self, folder: Arc<OwnedFd>, path: &str, before: Earlier<'_>) -> Result<usize> {
         let names = names(&folder).map_err(|error| read_failed(path, error))?;
         let entries = self.entries(&folder, path, &names, before)?;
         self.enqueue(entries)
@@ -138,10 +177,9 @@ impl<'a> Walk<'a> {
         folder: &Arc<OwnedFd>,
         path: &str,
         names: &[OsString],
-        before: Option<Id>,
+        earlier: Earlier<'_>,
     ) -> Result<Vec<Entry>> {
-        // If this tree of the previous backup is damaged, it is ignored.
-        let before = before.and_then(|id| self.before.tree(id).ok());
+        let before = earlier.tree.and_then(|id| self.before.get(id));
         let nodes = before.into_iter().flat_map(|tree| tree.nodes);
         let mut before: HashMap<String, Node> =
             nodes.map(|node| (node.name.clone(), node)).collect();
@@ -150,7 +188,7 @@ impl<'a> Walk<'a> {
         for name in names {
             self.progress.check()?;
             let before = before.remove(&name::quote(name));
-            match self.entry((folder, &shown), name, before) {
+            match self.entry((folder, &shown), name, before, earlier.changes) {
                 Ok(entry) => entries.extend(entry),
                 Err(BackupError::File(error)) => self.progress.unread(error.to_string()),
                 Err(error) => return Err(error),
@@ -176,6 +214,7 @@ impl<'a> Walk<'a> {
         (folder, path): (&Arc<OwnedFd>, &Arc<str>),
         name: &OsStr,
         before: Option<Node>,
+        changes: Option<&Changes>,
     ) -> Result<Option<Entry>> {
         let shown = || format!("{path}{}", name.to_string_lossy());
         let failed = |error| match error {
@@ -186,6 +225,17 @@ impl<'a> Walk<'a> {
         let stat = match rustix::fs::statat(folder, name, AtFlags::SYMLINK_NOFOLLOW) {
             Ok(stat) => stat,
             Err(error) => return failed(error),
+        };
+        // Another folder may have been renamed to this name, which changes no time below it.
+        let is_same = before
+            .as_ref()
+            .is_some_and(|node| node.inode == stat.st_ino);
+        let changes = match changes
+            .filter(|_| is_same)
+            .map(|changes| changes.below.get(name))
+        {
+            Some(None) => return Ok(before.map(Entry::Ready)),
+            changes => changes.flatten(),
         };
         let kind = FileType::from_raw_mode(stat.st_mode);
         if kind == FileType::RegularFile {
@@ -215,8 +265,12 @@ impl<'a> Walk<'a> {
             Ok(below) => below,
             Err(error) => return failed(error),
         };
-        let before = before.and_then(|node| node.subtree);
-        let number = self.folder(Arc::new(below), &format!("{}/", shown()), before)?;
+        let tree = before.and_then(|node| node.subtree);
+        let number = self.folder(
+            Arc::new(below),
+            &format!("{}/", shown()),
+            Earlier { tree, changes },
+        )?;
         Ok(Some(Entry::Folder(node, number)))
     }
 
@@ -237,7 +291,7 @@ impl<'a> Walk<'a> {
             };
             tree.nodes.extend(node);
         }
-        let id = self.packer.add(BlobKind::Tree, &tree.encode())?;
+        let id = self.add(&tree)?;
         self.stored.insert(number, id);
         Ok(())
     }

@@ -25,7 +25,7 @@ pub async fn check(call: &Call, id: &str) -> Result<Response> {
     let lookup = Lookup::new(&call.api, image_request(call, &spec));
     let mut warnings = Vec::new();
     if let Some(current) = without_pending(&current) {
-        warnings = pin::preview(&lookup, &mut spec, &current).await;
+        warnings = pin::preview(&lookup, &mut spec, &current).await?;
         warnings.extend(unresolved::keep_current_image(&lookup, &mut spec, &current).await);
     }
     call::ok(&ServiceUpdateResponse {

@@ -113,7 +113,7 @@ async fn complete(
     let current_spec = current.and_then(|service| service.spec.as_ref());
     let image = |spec: &ServiceSpec| spec.container_spec().map(|sent| sent.image.clone());
     let has_sent_current_digest = image(&spec) == current_spec.and_then(image);
-    let mut warnings = pin::pin(lookup, &mut spec, current).await;
+    let mut warnings = pin::pin(lookup, &mut spec, current).await?;
     if let Some(current) = current {
         warnings.extend(unresolved::keep_current_image(lookup, &mut spec, current).await);
     }

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use skep_api::{Call, Daemon};
+use skep_api::{ApiError, Call, Daemon};
 use skep_image::{GcState, ImageError, Progress, PullOptions, RegistryAuth};
 use skep_manager::support::labels_of_swarm;
 use skep_objects::reference::{Reference, is_digest, is_hex_id};
@@ -35,11 +35,12 @@ struct Wanted {
 }
 
 /// Sets the image of a spec that is about to be stored. Returns the warnings for the client.
+/// It fails if the client asks for the newest image of a name, and would get another one.
 pub async fn pin(
     lookup: &Lookup<'_>,
     spec: &mut ServiceSpec,
     current: Option<&Service>,
-) -> Vec<String> {
+) -> skep_api::Result<Vec<String>> {
     let old = current.and_then(|it| it.spec.as_ref());
     let sent_digest = spec.container_spec().and_then(ContainerSpec::image_digest);
     let uses_sent_digest = sent_digest.is_some() && keeps_digests(lookup.api);
@@ -47,8 +48,8 @@ pub async fn pin(
     let allowed = old.map_or(AllowedImage::Any, |it| {
         AllowedImage::in_update(it, spec, may_resolve)
     });
-    let warnings = set_image(lookup, spec, current, allowed, true).await;
-    inherited::keep_if_unchanged(lookup, spec, old, warnings).await
+    let warnings = set_image(lookup, spec, current, allowed, true).await?;
+    Ok(inherited::keep_if_unchanged(lookup, spec, old, warnings).await)
 }
 
 /// Whether the client only restarts a service that runs a registry's image.
@@ -74,9 +75,9 @@ pub async fn preview(
     lookup: &Lookup<'_>,
     spec: &mut ServiceSpec,
     current: &Service,
-) -> Vec<String> {
-    let warnings = set_image(lookup, spec, Some(current), AllowedImage::Any, false).await;
-    inherited::keep_if_unchanged(lookup, spec, current.spec.as_ref(), warnings).await
+) -> skep_api::Result<Vec<String>> {
+    let warnings = set_image(lookup, spec, Some(current), AllowedImage::Any, false).await?;
+    Ok(inherited::keep_if_unchanged(lookup, spec, current.spec.as_ref(), warnings).await)
 }
 
 async fn set_image(
@@ -85,7 +86,7 @@ async fn set_image(
     current: Option<&Service>,
     allowed: AllowedImage,
     copies: bool,
-) -> Vec<String> {
+) -> skep_api::Result<Vec<String>> {
     let old_task = current.and_then(|it| it.spec.as_ref()?.task.as_ref());
     let old = old_task.and_then(|it| it.container_spec());
     let in_stack_file = spec
@@ -93,40 +94,46 @@ async fn set_image(
         .as_ref()
         .and_then(|it| it.labels.get(STACK_IMAGE_LABEL));
     let Some(task) = &mut spec.task else {
-        return Vec::new();
+        return Ok(Vec::new());
     };
     let Some(new) = task.container_spec_mut() else {
-        return Vec::new();
+        return Ok(Vec::new());
     };
     let Some(wanted) = wanted(lookup, new, old, allowed, in_stack_file) else {
-        return Vec::new();
+        return Ok(Vec::new());
     };
     let auth = credentials(lookup.api, new);
     if !lookup.api.swarm.hands_images_on() {
-        return as_dockerd(lookup, new, &wanted, &auth).await;
+        return Ok(as_dockerd(lookup, new, &wanted, &auth).await);
     }
     let old = old.filter(|it| has_digest_for(it, &wanted.name));
     if wanted.has_failed && old.is_none() && !resolve::is_in_swarm(lookup.api, &wanted.name).await {
         // The client has given up on the registry, and no older image can run by mistake.
-        return Vec::new();
+        return Ok(Vec::new());
     }
     let found = look_up(lookup, &wanted, &auth).await;
     let found = match found.map_or_else(|it| unresolved(lookup, &wanted.name, old, &it), Some) {
         Some(found) => found,
-        None if lookup.request.is_old_client => return vec![unpinned_warning(&new.image)],
-        None => return Vec::new(),
+        None if lookup.request.is_old_client => return Ok(vec![unpinned_warning(&new.image)]),
+        None => return Ok(Vec::new()),
     };
+    if found.is_substitute && wanted.allowed == AllowedImage::Any {
+        return Err(ApiError::invalid(found.warning.unwrap_or_default()));
+    }
     if let (Some(service), Some(old)) = (current, old)
         && wanted.allowed != AllowedImage::Any
         && old.image_digest() != Some(&found.digest)
     {
         if wanted.allowed == AllowedImage::NewestBuild && found.is_from_registry {
             keep(new, old);
-            return Vec::new();
+            return Ok(Vec::new());
         }
         if let Some(why) = held_back(lookup.api, &service.id, &found, wanted.allowed).await {
             keep(new, old);
-            return vec![format!("the service keeps {}, because {why}", old.image)];
+            return Ok(vec![format!(
+                "the service keeps {}, because {why}",
+                old.image
+            )]);
         }
     }
     let mut warnings = Vec::from_iter(found.warning.clone());
@@ -155,7 +162,7 @@ async fn set_image(
             placement.platforms.clone_from(platforms);
         }
     }
-    warnings
+    Ok(warnings)
 }
 
 async fn look_up(

@@ -24,6 +24,8 @@ pub struct Resolved {
     /// The image was built on another node, which may have the only copy because no service runs it yet.
     pub is_built_elsewhere: bool,
     pub warning: Option<String>,
+    /// It is not the newest image of this name, and the warning says why.
+    pub is_substitute: bool,
 }
 
 /// Resolves a name with a tag. If that fails everywhere, returns the registry's error. With `is_required`, a name
@@ -63,6 +65,7 @@ pub async fn resolve(
                 node_id: String::new(),
                 is_built_elsewhere: false,
                 warning: hidden.map(warning),
+                is_substitute: false,
             });
         }
         Err(error) => error,
@@ -145,6 +148,7 @@ async fn in_swarm(
         .and_then(|_| api.images().local_tag(name));
     let mut warning = None;
     let mut kept = None;
+    let mut is_substitute = false;
     for tag in newest.into_iter().chain(local) {
         let is_on_worker = tag
             .node
@@ -159,8 +163,14 @@ async fn in_swarm(
             Err(error) => {
                 let (name, place) = (name.familiar(), place_of(&tag));
                 warning = Some(format!(
-                    "the newest image {name} is on {place} and cannot be read, so this manager's is used: {error}"
+                    "the newest image {name} is on {place} and cannot be read: {error}"
                 ));
+                is_substitute = true;
+                kept = deployed.map(|deployed| Resolved {
+                    warning: warning.clone(),
+                    is_substitute,
+                    ..deployed.clone()
+                });
                 continue;
             }
         };
@@ -184,6 +194,7 @@ async fn in_swarm(
                     "the newest image {name} is on {place}, which is a worker, and does not replace the image from another node. \
                      To run it, name it as {name}@{digest}"
                 )),
+                is_substitute: true,
                 ..deployed.clone()
             });
             continue;
@@ -208,6 +219,7 @@ async fn in_swarm(
             node_id,
             is_built_elsewhere: tag.node.is_some() && tag.info.is_built && same.is_none(),
             warning,
+            is_substitute,
         });
     }
     kept

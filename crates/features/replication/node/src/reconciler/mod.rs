@@ -306,6 +306,14 @@ impl Reconciler<'_> {
         if is_set_aside || role != Role::Replica {
             replica.delete().map_err(|error| error.to_string())?;
         }
+        if role == Role::Removed {
+            let kept = volume
+                .place
+                .dir()
+                .join(skep_lease::messages::OVERWRITTEN_DIR);
+            skep_files::ignore_not_found(std::fs::remove_dir_all(kept))
+                .map_err(|error| error.to_string())?;
+        }
         let mut state = volume.state.lock();
         state.record.is_original = false;
         // A full disk must not keep a replica from being deleted.

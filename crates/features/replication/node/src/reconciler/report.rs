@@ -1,5 +1,8 @@
 //! What the reconciler says about a volume: to the managers, in the log, and to tasks that wait.
 
+use std::path::Path;
+
+use rustix::fs::{Mode, OFlags};
 use skep_lease::messages::{Report, Reports, VolumeAssignment};
 use skep_lease::{ReplicaSet, status};
 use tracing::{error, info, warn};
@@ -33,6 +36,12 @@ impl Reconciler<'_> {
         let converter = self.converter.as_mut();
         let conversion = converter.map(|it| (it.id().to_owned(), it.progress()));
         let used_percent = self.primary.as_ref().and_then(Primary::used_percent);
+        let dialer = volume.context.identity.dialer();
+        let is_cut_off =
+            !replicas.is_empty() && replicas.keys().all(|node| dialer.is_relayed(node));
+        let can_be_synchronous = volume.options().leaves_sync_open
+            && !is_cut_off
+            && takes_direct_io(&volume.place.image());
         let facts = volume.facts.lock();
         let report = Report {
             lease,
@@ -43,6 +52,7 @@ impl Reconciler<'_> {
             snapshot_id: facts.group_snapshot.or(facts.snapshot_time),
             problem: problem.or_else(|| facts.refusal.clone()),
             is_gone: matches!(self.settled, Some(Role::Leaving | Role::Removed)),
+            can_be_synchronous,
             set_aside,
             replicas,
             conversion,
@@ -140,4 +150,8 @@ pub(super) fn whereabouts(replica_set: &ReplicaSet, snapshot_time: Option<u64>) 
          Bring {host} back, or make sure that it is off and continue with the newest replica: docker node rm {host}",
         own.unwrap_or_default()
     )
+}
+
+fn takes_direct_io(image: &Path) -> bool {
+    rustix::fs::open(image, OFlags::DIRECT | OFlags::CLOEXEC, Mode::empty()).is_ok()
 }

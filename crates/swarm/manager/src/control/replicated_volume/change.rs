@@ -161,8 +161,19 @@ pub(super) fn options(
     let is_stored =
         |key: &String| ![FROM_OPTION, SOURCES_OPTION, LABELS_OPTION].contains(&key.as_str());
     driver.options.retain(|key, _| is_stored(key));
-    let new = VolumeOptions::parse(&driver.options).map_err(|why| invalid(name, why))?;
+    let mut new = VolumeOptions::parse(&driver.options).map_err(|why| invalid(name, why))?;
     let (old, mut state) = (options_of(volume), state_of(volume)?);
+    // A volume that has left its mode open all along waits for a planned restart.
+    let was_open = old.as_ref().is_some_and(|old| old.leaves_sync_open);
+    let takes_default = if was_open {
+        state.is_sync_by_default
+    } else {
+        nodes::keeps_default_mode(tx)
+    };
+    state.is_sync_by_default = new.leaves_sync_open && takes_default;
+    if state.is_sync_by_default {
+        new.sync = SyncMode::On;
+    }
     let is_resized = old.as_ref().is_none_or(|old| old.size != new.size);
     let restarts = state.conversion.clone().filter(|it| {
         it.kind == ConversionKind::ToReplicated && (is_resized || it.failure.is_some())

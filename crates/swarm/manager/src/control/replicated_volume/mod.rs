@@ -80,13 +80,15 @@ fn store_new(
     }
     let options = VolumeOptions::parse(&driver.options).map_err(|why| invalid(&name, why))?;
     nodes::architectures_for(tx, options.copies).map_err(|why| invalid(&name, why))?;
-    if options.sync != SyncMode::Off {
+    let is_sync_by_default = options.leaves_sync_open && nodes::keeps_default_mode(tx);
+    if options.sync != SyncMode::Off || is_sync_by_default {
         nodes::check_sync(tx).map_err(|why| invalid(&name, why))?;
     }
     let mut sources = sources.split_whitespace().map(str::to_owned);
     let source = sources.next();
     let mut replica_set = ReplicaSet {
         superseded: sources.collect(),
+        is_sync_by_default,
         ..ReplicaSet::default()
     };
     if let Some(source) = source {
@@ -164,7 +166,27 @@ pub fn declare(tx: &mut Tx, spec: &mut ServiceSpec, id: &str) -> Answer<()> {
             return Err(invalid(name, why));
         }
     }
-    refuse_beside_sync(tx, spec, |it| it.sync == SyncMode::Off)
+    follow_asynchronous_siblings(tx, spec)?;
+    refuse_beside_sync(tx, spec, nodes::is_asynchronous_by_choice)
+}
+
+/// A new volume without a mode takes that of its task's other volumes. One that has been in use keeps its guarantee.
+fn follow_asynchronous_siblings(tx: &mut Tx, spec: &ServiceSpec) -> Answer<()> {
+    let all = nodes::mounted_options(tx, spec);
+    if !all
+        .iter()
+        .any(|(_, options)| nodes::is_asynchronous_by_choice(options))
+    {
+        return Ok(());
+    }
+    for volume in Vec::from_iter(all.iter().filter_map(|(name, _)| named(tx, name).cloned())) {
+        let mut state = state_of(&volume)?;
+        if state.is_sync_by_default && !state.is_made {
+            state.is_sync_by_default = false;
+            tx.edit_volume(&volume.id, |volume| state.write(volume))?;
+        }
+    }
+    Ok(())
 }
 
 /// A task's volumes fail over at one point in time, so none can lag behind a synchronous one.
@@ -173,21 +195,15 @@ fn refuse_beside_sync(
     spec: &ServiceSpec,
     is_refused: fn(&VolumeOptions) -> bool,
 ) -> Answer<()> {
-    let mounts = mounts(spec.task.as_deref())
+    let all = nodes::mounted_options(view, spec);
+    let synchronous = all
         .iter()
-        .filter(|it| it.r#type() == mount::Type::Volume);
-    let mut all = mounts.filter_map(|it| {
-        Some((
-            &it.source,
-            skep_lease::replica_set::options_of(named(view, &it.source)?)?,
-        ))
-    });
-    let synchronous = all.clone().find(|it| it.1.sync != SyncMode::Off);
-    match synchronous.zip(all.find(|it| is_refused(&it.1))) {
+        .find(|(_, options)| options.sync != SyncMode::Off);
+    match synchronous.zip(all.iter().find(|(_, options)| is_refused(options))) {
         Some(((other, _), (name, _))) => Err(invalid(
             name,
             format!(
-                "its task also has {other}: set the option sync on both volumes, or on neither"
+                "its task also has {other}, which is synchronous: give both volumes the same option sync"
             ),
         )),
         None => Ok(()),

@@ -13,6 +13,7 @@ use skep_objects::{
     timestamp::duration_message,
 };
 use skep_rpc::RootDigest;
+use skep_store::records::NamedRecord as _;
 use skep_store::{Tx, TxError};
 
 use super::keys::initial_keys;
@@ -22,6 +23,7 @@ use crate::{
     ca::tokens::new_tokens,
     control::network::PREDEFINED_LABEL,
     defaults,
+    encryption::Encryption,
     unlock::{MANAGER_SUBSYSTEM, follow_autolock, unlock_key},
 };
 
@@ -45,6 +47,8 @@ pub struct NewCluster {
     pub host_subnets: String,
     /// UDP port of the data path; 0 for the default.
     pub data_path_port: u32,
+    /// Whether the traffic between its nodes is encrypted.
+    pub is_encrypted: bool,
     /// The unlock key, if managers lock themselves. The first manager's key file is already locked
     /// with it.
     pub unlock_key: Option<Vec<u8>>,
@@ -85,6 +89,9 @@ pub fn seed(tx: &mut Tx, founder: &Founder<'_>, new: Option<&NewCluster>) -> Res
         let subnet = ingress_subnet(&cluster, &new.host_subnets);
         tx.create_cluster(cluster)?;
         tx.create_network(ingress(founder.cluster_id, subnet))?;
+        if new.is_encrypted {
+            Encryption::of_new_swarm().put(tx)?;
+        }
     }
     if tx.node(founder.node_id).is_none() {
         let port = tx

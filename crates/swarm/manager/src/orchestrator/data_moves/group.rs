@@ -191,9 +191,14 @@ impl Group {
     /// Why the data cannot be copied to any node.
     pub fn source_obstacle(&self, view: &View) -> Option<String> {
         if let Some(data) = self.fixed_data() {
+            let advice = if data.is_shared {
+                ""
+            } else {
+                " (if it has no data, set the service's label skep.data to an empty value)"
+            };
+            let source = describe(&data.source);
             return Some(format!(
-                "{} is fixed data, which is never copied",
-                describe(&data.source)
+                "{source} is fixed data, which is never copied{advice}"
             ));
         }
         if let Some(doubt) = self.doubt().or_else(|| self.missing_elsewhere(view)) {

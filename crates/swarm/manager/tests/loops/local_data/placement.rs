@@ -183,7 +183,8 @@ fn start_first(spec: &mut ServiceSpec, readonly: bool) {
 fn data_with_a_single_writer_is_recognised() {
     for (source, replicas, readonly, expected) in [
         ("data", 1, false, true),
-        ("/srv/data", 1, false, true),
+        // Not before it has been written to.
+        ("/srv/data", 1, false, false),
         ("data-{{.Task.Slot}}", 2, false, true),
         ("data", 2, false, false),
         ("data", 1, true, false),

@@ -23,6 +23,8 @@ use crate::overlay::wireguard::setup::{PeerEndpoints, WantedPeers};
 
 /// How often sessions look at their timers.
 const TIMER_INTERVAL: Duration = Duration::from_secs(1);
+/// Idle peers do so only at every such tick, which erases their expired keys.
+const TICKS_PER_SWEEP: u32 = 120;
 /// Handshakes a second before cookies are asked for. All nodes of a swarm greet a new one at once.
 const MAX_HANDSHAKES: u64 = 1000;
 /// Room for a packet with WireGuard's overhead.
@@ -120,16 +122,20 @@ impl Engine {
         if let Some(own) = self.shared.newest() {
             self.shared.peers.write().set(wanted, &own.key);
             // New keys need their handshakes now.
-            self.shared.run_timers();
+            self.shared.run_timers(|_| true);
         }
     }
 
     /// Sends a peer a handshake at this endpoint.
     pub fn reconnect(&self, address: Ipv6Addr, endpoint: SocketAddr) {
         let peer = self.shared.find(|peers| peers.by_address.get(&address));
-        if let (Some(peer), Some(own)) = (peer, self.shared.newest())
-            && let Some(handshake) = peer.handshake(&own.key, &mut [0; SMALL_BUFFER])
-        {
+        let (Some(peer), Some(own)) = (peer, self.shared.newest()) else {
+            return;
+        };
+        if peer.wake() {
+            self.shared.tick(&peer, &own.key);
+        }
+        if let Some(handshake) = peer.handshake(&own.key, &mut [0; SMALL_BUFFER]) {
             send_datagram(&self.shared.socket, handshake, endpoint);
         }
     }
@@ -214,6 +220,9 @@ impl TunnelState {
         let (Some(peer), Some(own)) = (peers.owner_of(to), own.last()) else {
             return;
         };
+        if peer.wake() {
+            self.tick(peer, &own.key);
+        }
         if batch.is_full(packet.len()) {
             batch.send(&self.socket);
         }
@@ -240,6 +249,11 @@ impl TunnelState {
         let Some((peer, index)) = self.sender_of(datagram, from, out) else {
             return;
         };
+        if peer.wake()
+            && let Some(own) = self.newest()
+        {
+            self.tick(&peer, &own.key);
+        }
         let mut input = datagram;
         loop {
             match peer.decapsulate(index, from, input, out) {
@@ -297,22 +311,28 @@ impl TunnelState {
     }
 
     fn timers(&self) {
+        let mut ticks = (1..=TICKS_PER_SWEEP).cycle();
         while self.is_running() {
             std::thread::park_timeout(TIMER_INTERVAL);
             self.own
                 .read()
                 .iter()
                 .for_each(|own| own.limiter.reset_count());
-            self.run_timers();
+            let is_sweep = ticks.next() == Some(TICKS_PER_SWEEP);
+            self.run_timers(|peer| peer.count_tick() || is_sweep);
         }
     }
 
-    fn run_timers(&self) {
+    fn run_timers(&self, is_due: impl Fn(&Peer) -> bool) {
         let Some(own) = self.newest() else { return };
-        let mut out = [0; SMALL_BUFFER];
-        for peer in self.peers.read().by_address.values() {
-            let send = |bytes: &[u8]| send_datagram(&self.socket, bytes, peer.endpoint());
-            peer.tick(&own.key, &mut out, send);
+        let peers = self.peers.read();
+        for peer in peers.by_address.values().filter(|peer| is_due(peer)) {
+            self.tick(peer, &own.key);
         }
+    }
+
+    fn tick(&self, peer: &Peer, own: &NodeKey) {
+        let send = |bytes: &[u8]| send_datagram(&self.socket, bytes, peer.endpoint());
+        peer.tick(own, &mut [0; SMALL_BUFFER], send);
     }
 }

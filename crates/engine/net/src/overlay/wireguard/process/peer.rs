@@ -5,6 +5,7 @@
 //! So no packet is lost during a change of keys, however long the nodes take to learn of it.
 
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use boringtun::noise::{Packet, Tunn, TunnResult};
@@ -18,6 +19,8 @@ use crate::overlay::wireguard::setup::WantedPeer;
 const SESSION_MAX_AGE: Duration = Duration::from_secs(170);
 /// The age at which a session of newer keys has shown that it works.
 const SESSION_SETTLED_AGE: Duration = Duration::from_secs(30);
+/// A peer is idle after so many ticks without a packet. WireGuard's timers answer a packet within 15 s.
+const TICKS_UNTIL_IDLE: u32 = 20;
 /// Bits of an index that number the sessions of one node; WireGuard leaves 24 in all.
 const SESSION_BITS: u32 = 6;
 const INDEX_BITS: u32 = 24;
@@ -37,6 +40,8 @@ pub(super) struct Peer {
     /// The source of its last authenticated packet, which differs behind NAT.
     endpoint: Mutex<SocketAddr>,
     sessions: Mutex<Sessions>,
+    /// Since its last packet.
+    quiet_ticks: AtomicU32,
 }
 
 struct Sessions {
@@ -90,7 +95,26 @@ impl Peer {
             number,
             endpoint: Mutex::new(settings.advertised),
             sessions: Mutex::new(sessions),
+            quiet_ticks: AtomicU32::new(0),
         }
+    }
+
+    /// Counts a tick. Returns whether the peer is in use, so that its timers have to run.
+    pub fn count_tick(&self) -> bool {
+        let is_in_use = self.quiet_ticks.load(Ordering::Relaxed) < TICKS_UNTIL_IDLE;
+        if is_in_use {
+            self.quiet_ticks.fetch_add(1, Ordering::Relaxed);
+        }
+        is_in_use
+    }
+
+    /// Notes a packet. Returns whether the peer was idle: its timers have to catch up first, or an expired session would be used.
+    pub fn wake(&self) -> bool {
+        let quiet_ticks = self.quiet_ticks.load(Ordering::Relaxed);
+        if quiet_ticks > 0 {
+            self.quiet_ticks.store(0, Ordering::Relaxed);
+        }
+        quiet_ticks >= TICKS_UNTIL_IDLE
     }
 
     /// Where packets for the node are sent.
@@ -232,6 +256,10 @@ impl Peer {
         }
         if let Some(bytes) = sessions.keepalive(out) {
             send(bytes);
+        }
+        // A handshake for new keys needs its timers too, in case it is lost.
+        if !sessions.keepalive_interval.is_zero() || sessions.all.len() > 1 {
+            self.wake();
         }
         if sessions.all.last().is_some_and(Session::is_settled) {
             let older = sessions.all.len() - 1;

@@ -102,7 +102,7 @@ async fn provide_mounts(
         }
     }
     Ok((!warnings.is_empty()).then(|| Report {
-        state: ProjectFilesState::Kept,
+        state: ProjectFilesState::Conflict,
         warning: Some(warnings.join("; ")),
         may_explain_failure: true,
     }))
