@@ -165,7 +165,8 @@ async fn in_swarm(
                 warning = Some(format!(
                     "the newest image {name} is on {place} and cannot be read: {error}"
                 ));
-                is_substitute = true;
+                // Another node's copy of a registry's image is no newer build.
+                is_substitute |= tag.info.is_built;
                 kept = deployed.map(|deployed| Resolved {
                     warning: warning.clone(),
                     is_substitute,
